@@ -50,7 +50,7 @@ func TestALeaseBelongsToItsSecretAtEveryNode(t *testing.T) {
 func TestOldAndForeignSecretsTouchNothing(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		b.allow(`{"principal":"b","locks":1}`)
-		a, other, stranger := b.user("a", "n1"), b.user("b", "n2"), b.user("c", "n3")
+		a, other, outsider := b.user("a", "n1"), b.user("b", "n2"), b.user("c", "n3")
 		old := a.want("200", "Lease/Acquire", `{"path":"/open/x","ttlMs":1000}`).field("secret")
 		clock.Sleep(time.Second)
 		a.want("404 lease_ended", "Lease/Extend", bySecret, old)
@@ -60,8 +60,8 @@ func TestOldAndForeignSecretsTouchNothing(t *testing.T) {
 		mine := a.want("200", "Lease/Acquire", `{"path":"/open/y"}`).field("secret")
 		a.want("404 not_holder", "Lease/Release", `{"secret":%q,"path":"/open/x"}`, mine)
 		a.want("400 secret_reused", "Lease/Acquire", `{"secret":%q,"path":"/open/z"}`, mine)
-		require.NotContains(t, stranger.want("403 forbidden", "Lease/Release", bySecret, mine).body, "/open")
-		stranger.want("403 forbidden", "Lease/Acquire", `{"path":"/open/x"}`)
+		require.NotContains(t, outsider.want("403 forbidden", "Lease/Release", bySecret, mine).body, "/open")
+		outsider.want("403 forbidden", "Lease/Acquire", `{"path":"/open/x"}`)
 		other.want("429 quota", "Lease/Acquire", `{"path":"/open/z"}`)
 		other.want("200", "Lease/Extend", bySecret, dedicated)
 		a.want("200", "Lease/Extend", bySecret, mine)

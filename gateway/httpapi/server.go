@@ -50,8 +50,11 @@ type Node interface {
 // Conn is a connection after its TLS handshake. *secure.GatewayConn implements it.
 type Conn interface {
 	net.Conn
+	// Certified returns the identity in the client's certificate, or an error of package certs.
 	Certified() (transport.Peer, error)
+	// MarkAuthenticated lifts the limits for unauthenticated connections.
 	MarkAuthenticated()
+	// Report logs that the client was rejected.
 	Report(why error)
 }
 

@@ -177,7 +177,7 @@ func TestPipelinedAndAmbiguousRequests(t *testing.T) {
 	})
 }
 
-func TestAStrangerCannotKeepAConnectionOfHTTP2(t *testing.T) {
+func TestUnauthenticatedPeerCannotKeepAnHTTP2Connection(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		u, dials := b.user("", "n1").overHTTP2(), 0
 		u.Transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) {

@@ -105,7 +105,9 @@ func (t *txn) request(changes bool) *lockstepv1.ClientFrame {
 		change := &lockstepv1.KeyChange{Path: k.path, Token: k.was.token, UntilNs: k.was.until, Blocked: k.was.blocked}
 		m.Keys = append(m.Keys, change)
 		if changes {
-			change.Action, change.Data, change.HoldNs, change.Forced = k.action, []byte(k.data), int64(k.hold), k.forced
+			change.Action, change.Forced = k.action, k.forced
+			change.Data = []byte(k.data)
+			change.HoldNs = int64(k.hold)
 		}
 	}
 	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeKeys{ChangeKeys: m}}

@@ -47,7 +47,7 @@ func TestAnonymousClientsHaveTheRightsOfTheirPrincipal(t *testing.T) {
 	})
 }
 
-func TestStrangersAndGuessersAreSentAway(t *testing.T) {
+func TestClientsThatFailToAuthenticateAreDisconnected(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		require.Equal(t, maxUnauthCommands+1, slices.Index(b.dial("", "n1").oneByOne(numbered(100, "PING")...), closed))
 		for _, principal := range []string{"", "a"} {

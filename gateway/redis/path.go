@@ -24,7 +24,8 @@ func Path(db int, key string) string {
 	if key == "" {
 		return string(path) + "%"
 	}
-	shown, dots := 0, key == "." || key == ".."
+	prefixLen := 0
+	dots := key == "." || key == ".."
 	for i := 0; i < len(key); {
 		if c := key[i]; c > ' ' && c <= '~' && c != '/' && c != '%' && !dots {
 			path, i = append(path, c), i+1
@@ -34,10 +35,10 @@ func Path(db int, key string) string {
 			path, i = append(path, '%', digits[c>>4], digits[c&15]), i+1
 		}
 		if len(path) <= longKeyPrefix {
-			shown = len(path)
+			prefixLen = len(path)
 		} else if len(path) > engine.MaxPathBytes {
 			sum := sha256.Sum256([]byte(key))
-			return string(path[:shown]) + "%%" + hex.EncodeToString(sum[:])
+			return string(path[:prefixLen]) + "%%" + hex.EncodeToString(sum[:])
 		}
 	}
 	return string(path)

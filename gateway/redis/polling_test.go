@@ -59,7 +59,7 @@ func TestCommandsBehindAnAttemptAreKept(t *testing.T) {
 	})
 }
 
-func TestHolderCannotKeepPollersInLine(t *testing.T) {
+func TestHolderCannotKeepPollersQueued(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		holder, pollers := b.inLine("a")
 		go holder.oneByOne(numbered(50, "EXPIRE k 60")...)
@@ -67,7 +67,7 @@ func TestHolderCannotKeepPollersInLine(t *testing.T) {
 	})
 }
 
-func TestLineEndsWithItsLeader(t *testing.T) {
+func TestPollerQueueEndsWithItsLeader(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		holder, pollers := b.inLine("a", "a")
 		b.Isolate(b.Leader())

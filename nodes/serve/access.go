@@ -57,7 +57,7 @@ func (s *Server) ACL() *rights.List {
 // Revoked returns why a certificate or a password is not accepted any more, or "".
 func (s *Server) Revoked(peer transport.Peer) string {
 	list := s.ACL()
-	if id, shown := passwordOf(peer); shown {
+	if id, presented := passwordOf(peer); presented {
 		return s.unusable(list, id, peer)
 	}
 	if list == nil || len(list.Revoked) == 0 {
@@ -120,7 +120,7 @@ func (c *conn) rights(s *Server) *rights.Of { return c.lookUp(s).of }
 // request: an earlier attempt may have taken effect, and the client may have a new certificate.
 func (c *Caller) endIfRevoked() (ended bool) {
 	why := c.conn.lookUp(c.server).revoked
-	if _, shown := passwordOf(c.conn.client); shown { // it may expire while the list stays the same
+	if _, presented := passwordOf(c.conn.client); presented { // it may expire while the list stays the same
 		why = c.server.Revoked(c.conn.client)
 	}
 	if why != "" {

@@ -25,7 +25,7 @@ const (
 
 // Backup writes a backup of the whole state to w, for the node itself. Clients get theirs from Caller.Backup. It contains everything
 // that the cluster acknowledged before the call. The node continues to serve meanwhile. w should not block for long. The error is
-// that of w, or a *ProblemError if the node cannot show that its state is current, or writes another backup.
+// a write error, or a *ProblemError if the node cannot prove that its state is current, or is writing another backup.
 func (s *Server) Backup(w io.Writer) (backup.Header, error) { return s.backup(w, nil) }
 
 // Backup is like Server.Backup. It also refuses a caller that is not an operator, and records the outcome in the audit log. The
@@ -57,7 +57,7 @@ func (s *Server) backup(w io.Writer, client *transport.Peer) (backup.Header, err
 	began := s.now()
 	why := s.prove()
 	if since, _ := s.fresh.last(); since.mono.Before(began.mono) {
-		stale := s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" cannot show that its data is current: "+why)
+		stale := s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" cannot prove that its data is current: "+why)
 		return backup.Header{}, &ProblemError{stale}
 	}
 	if client != nil {

@@ -25,7 +25,8 @@ func (q *request) translate() engine.Command {
 	case *engine.ReleaseLease:
 		c.SecretHash, c.Principal = q.leaseHash(), q.Principal()
 	case *engine.ChangeKeys:
-		c.SecretHash, c.Principal, q.polls = q.keysHash(), q.Principal(), q.frame.GetChangeKeys().GetPolls()
+		c.SecretHash, c.Principal = q.keysHash(), q.Principal()
+		q.polls = q.frame.GetChangeKeys().GetPolls()
 	}
 	return c
 }

@@ -43,7 +43,7 @@ var (
 	// errSlowReader ends the stream of a client that reads replies more slowly than it sends
 	// requests.
 	errSlowReader = errors.New("the client reads too slowly")
-	// errIgnoresRefusals ends the relayed stream of a client that goes on sending too many requests.
+	// errIgnoresRefusals ends the relayed stream of a client that keeps sending too many requests.
 	errIgnoresRefusals = errors.New("the client sends more than it may and ignores the refusals")
 	// errRelayEnded ends the writer to the leader when the relay ends.
 	errRelayEnded = errors.New("the relay has ended")

@@ -118,7 +118,7 @@ func (s *Server) ageWithin(ctx context.Context, bound time.Duration) (time.Durat
 		probe.Reached(probe.ServeTooStale)
 		return 0, tooStale(fmt.Sprintf("the state of %s may be %s old, and %s", s.id.Node, age.Round(time.Millisecond), problem))
 	default:
-		return 0, tooStale(fmt.Sprintf("%s cannot show how old its state is: %s", s.id.Node, problem))
+		return 0, tooStale(fmt.Sprintf("%s cannot tell how old its state is: %s", s.id.Node, problem))
 	}
 }
 
@@ -228,7 +228,7 @@ func (s *Server) Term() (uint64, bool) {
 // ReadIndex implements peerrpc.Answers. Only a node that serves as leader answers with an index.
 func (s *Server) ReadIndex(done func(index uint64, problem *lockstepv1.Problem)) {
 	if s.raft == nil || s.tracker.Current() == nil {
-		done(0, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Detail: s.id.Node + " does not lead"})
+		done(0, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Detail: s.id.Node + " is not the leader"})
 		return
 	}
 	s.readIndex(done)

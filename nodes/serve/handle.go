@@ -34,7 +34,7 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 		in.drop()
 		leave()
 	})
-	if id, shown := passwordOf(peer); shown {
+	if id, presented := passwordOf(peer); presented {
 		go s.endWithPassword(in, id)
 	}
 	return c, nil

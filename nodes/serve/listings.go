@@ -213,7 +213,8 @@ func listDeadlocks(q *request) {
 
 func getACL(q *request) {
 	out := wire.ACL(q.view.ACL())
-	out.Principal, out.Operator, out.Info = q.Principal(), q.operator(), q.view.info
+	out.Principal, out.Operator = q.Principal(), q.operator()
+	out.Info = q.view.info
 	if !out.GetOperator() { // without rules, only the node knows who is an operator
 		out.Passwords = nil
 	}

@@ -31,17 +31,17 @@ func (s *Server) Authenticate(ctx context.Context, user, text, address string) (
 	if !ok {
 		return transport.Peer{}, notPermitted(wrongPassword)
 	}
-	shown := credentials{user: user, id: id, address: address, hash: password.Hash(text)}
+	presented := credentials{user: user, id: id, address: address, hash: password.Hash(text)}
 	// Before its first proof, a node may have the list of an old snapshot, with passwords that were revoked long ago.
 	if since, _ := s.fresh.last(); !since.mono.IsZero() {
-		if peer, err := s.verifyPassword(shown); err == nil {
+		if peer, err := s.verifyPassword(presented); err == nil {
 			return peer, nil
 		}
 	}
 	if err := s.refreshPasswords(ctx); err != nil {
 		return transport.Peer{}, err
 	}
-	return s.verifyPassword(shown)
+	return s.verifyPassword(presented)
 }
 
 // credentials is what a client has presented, and its address.
@@ -51,17 +51,17 @@ type credentials struct {
 }
 
 // verifyPassword checks credentials against this node's list. Only a client that knows the password is told about its restrictions.
-func (s *Server) verifyPassword(shown credentials) (transport.Peer, error) {
+func (s *Server) verifyPassword(presented credentials) (transport.Peer, error) {
 	list := s.ACL()
-	p := list.Password(shown.id)
+	p := list.Password(presented.id)
 	if p == nil {
 		p = new(rights.Password) // no password has this hash
 	}
-	if subtle.ConstantTimeCompare(p.Hash[:], shown.hash[:]) != 1 || shown.user != "" && shown.user != p.Principal {
+	if subtle.ConstantTimeCompare(p.Hash[:], presented.hash[:]) != 1 || presented.user != "" && presented.user != p.Principal {
 		return transport.Peer{}, notPermitted(wrongPassword)
 	}
 	peer := transport.Peer{
-		Principal: p.Principal, Address: shown.address, Transport: transport.TCP, Serial: byPassword + p.ID, Issued: time.Unix(p.Issued, 0),
+		Principal: p.Principal, Address: presented.address, Transport: transport.TCP, Serial: byPassword + p.ID, Issued: time.Unix(p.Issued, 0),
 	}
 	if why := s.unusable(list, p.ID, peer); why != "" {
 		return transport.Peer{}, notPermitted(why)
@@ -98,7 +98,7 @@ func (s *Server) refreshPasswords(ctx context.Context) error {
 }
 
 // passwordOf returns the ID of the password that a peer authenticated with, if any.
-func passwordOf(peer transport.Peer) (id string, shown bool) {
+func passwordOf(peer transport.Peer) (id string, presented bool) {
 	return strings.CutPrefix(peer.Serial, byPassword)
 }
 

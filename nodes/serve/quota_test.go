@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func TestMeterKeepsADebtLargerThanItsBucket(t *testing.T) {
+func TestQuotaKeepsADebtLargerThanItsBucket(t *testing.T) {
 	var m quotaLimiter
 	now := time.Unix(1000, 0)
 	assert.Zero(t, m.take("p", 10, 59, 1, now))

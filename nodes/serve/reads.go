@@ -229,7 +229,8 @@ func validate(q *request) {
 		if !ok || !e.HadToken(&g, engine.Token(v.GetToken())) { // the client may not have heard of a conversion yet
 			return
 		}
-		answer.Held, answer.Grant, answer.HoldRemainingNs = true, wire.Grant(&g), remaining(g.Until, now)
+		answer.Held, answer.Grant = true, wire.Grant(&g)
+		answer.HoldRemainingNs = remaining(g.Until, now)
 	})
 	if !answer.GetHeld() && !v.GetForHold() {
 		q.server.failedValidations.Add(1)

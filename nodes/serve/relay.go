@@ -41,7 +41,7 @@ func (s *Server) openRelay(ctx context.Context, c *conn, purpose transport.Purpo
 			return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER, "no leader: "+waits)
 		}
 		return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER,
-			"no leader: "+s.id.Node+" hears of none; unless an election is under way, start nodes until a majority runs")
+			"no leader: "+s.id.Node+" has not heard from one; unless an election is under way, start nodes until a majority runs")
 	case s.id.Node:
 		return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER,
 			cmp.Or(s.cluster.Waits(), s.id.Node+" was elected and is becoming leader; try again"))
@@ -79,7 +79,7 @@ func (r *relay) close() {
 func (c *Caller) forward(ctx context.Context, payload []byte) *lockstepv1.Problem {
 	s := c.server
 	if c.conn.relay {
-		return s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" does not lead")
+		return s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" is not the leader")
 	}
 	if s.leaderMoved(c.relay) {
 		c.relay.close() // also ends the client's stream; the client reconnects

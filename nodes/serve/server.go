@@ -159,7 +159,7 @@ type Server struct {
 var _ replica.Sink = (*Server)(nil)
 
 // New returns a Server and subscribes it to the replica, so it must be called before Raft applies
-// anything. Start must follow.
+// anything. The caller must then call Start.
 func New(deps Deps) *Server {
 	s := &Server{
 		id: deps.Identity, limits: deps.Limits, replica: deps.Replica, tracker: deps.Tracker,

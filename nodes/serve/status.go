@@ -24,7 +24,9 @@ func status(q *request) {
 	st := q.server.Status()
 	if !q.conn.rights(q.server).May(rights.Read, "/") {
 		st.Sessions, st.Leases, st.Locks, st.Waiters, st.Values, st.LastToken = 0, 0, 0, 0, 0, 0
-		st.Digest, st.DigestIndex, st.Clients, st.Requests, st.Backups = "", 0, 0, 0, nil
+		st.Digest, st.DigestIndex = "", 0
+		st.Clients, st.Requests = 0, 0
+		st.Backups = nil
 		st.DiskFree, st.AuditLost = 0, 0
 		st.CountsHidden = true
 	}
