@@ -9,10 +9,15 @@ import { here, invariantsOf } from './specs.mjs';
 const stateLimit = 100_000;
 const depthLimit = 1000;
 
+// inlined replaces each `Name <- Definition`, which tla-checker cannot parse, with the body of the
+// definition. That must be on one line.
+const inlined = (module, cfg) => cfg.replace(/<- (\w+)/g, (_, name) => `= ${new RegExp(`^${name} == (.+)$`, 'm').exec(module)[1]}`);
+
 export function check(module, cfg) {
   initSync({ module: readFileSync(join(here, 'node_modules/tla-checker/tla_checker_bg.wasm')) });
   const answer = JSON.parse(
-    check_spec_with_cfg(module, cfg, '{}', stateLimit, depthLimit, true /* states may have no successor */, false /* no graph */));
+    check_spec_with_cfg(module, inlined(module, cfg), '{}', stateLimit, depthLimit,
+      true /* states may have no successor */, false /* no graph */));
   const broken = /^Invariant (\d+) violated/.exec(answer.error_message ?? '');
   if (!broken && !answer.success) throw new Error(answer.error_message ?? answer.error_type);
   return {
