@@ -45,7 +45,7 @@ func TestFullDiskHaltsTheNode(t *testing.T) {
 		pair() // the other nodes continue
 	}
 	assert.Equal(t, 73, n1.Process.Wait(t), n1.Process.Output())
-	assert.Contains(t, n1.Process.Output(), "make room on the disk, then start the node again")
+	assert.Contains(t, n1.Process.Output(), "free some disk space, then start the node again")
 	pair()
 
 	n1.Start(t)

@@ -206,8 +206,8 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 		"folder in a closed one": {
 			"install -d -m 700 /srv/closed; install -d -o lockstep /srv/closed/a", "data: /srv/closed/a", "chmod o+x /srv/closed)",
 		},
-		"folder in a home":  {"install -d -o lockstep /home/backups", "backup: {directory: /home/backups}", "sees nothing of /home"},
-		"folder below /etc": {"install -d -o lockstep /etc/backups", "backup: {directory: /etc/backups}", "cannot write to /etc and /usr"},
+		"folder in a home":  {"install -d -o lockstep /home/backups", "backup: {directory: /home/backups}", "cannot access /home"},
+		"folder below /etc": {"install -d -o lockstep /etc/backups", "backup: {directory: /etc/backups}", "this location is read-only"},
 		"temporary audit log": {
 			"true", "audit: {directory: /var/tmp/audit}", "audit.directory: /var/tmp/audit is in a folder for temporary files",
 		},
@@ -233,8 +233,8 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 			out, err := m.try("lockstepd serve --config /etc/lockstep/node.yaml --check")
 			require.Error(t, err, out)
 			assert.Contains(t, out, c.says)
-			assert.Contains(t, out, "This is what the service would meet.")
-			for _, remedy := range []string{"sees nothing of /home", "cannot write to /etc and /usr"} {
+			assert.Contains(t, out, "The service would get this error.")
+			for _, remedy := range []string{"cannot access /home", "this location is read-only"} {
 				assert.Equal(t, c.says == remedy, strings.Contains(out, remedy), out)
 			}
 			assert.Equal(t, strings.Contains(c.prepare, "-m 700") && !strings.Contains(c.says, "chmod"), strings.Contains(out, "chown"), out)

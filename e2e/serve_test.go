@@ -65,13 +65,13 @@ func TestNodeRefusesToStart(t *testing.T) {
 		code, out := serve(t, "--config", config, "--tls-certificate", filepath.Join(layout.NodeDir("n2"), "node.pem"),
 			"--tls-key", filepath.Join(layout.NodeDir("n2"), "node-key.pem"))
 		assert.Equal(t, 78, code, out)
-		assert.Contains(t, out, "is of node n2, but this is node n1")
+		assert.Contains(t, out, "belongs to node n2, but this is node n1")
 	})
 	t.Run("certificate of a client", func(t *testing.T) {
 		code, out := serve(t, "--config", config, "--tls-certificate", filepath.Join(layout.ClientDir(), "client.pem"),
 			"--tls-key", filepath.Join(layout.ClientDir(), "client-key.pem"))
 		assert.Equal(t, 78, code, out)
-		assert.Contains(t, out, "is of a client")
+		assert.Contains(t, out, "belongs to a client")
 	})
 	t.Run("unreadable certificate", func(t *testing.T) {
 		code, out := serve(t, "--config", config, "--tls-ca", filepath.Join(root, "no.pem"))
@@ -92,7 +92,7 @@ func TestNodeRefusesToStart(t *testing.T) {
 		for _, check := range []string{"--check=true", "--check=false"} {
 			code, out := serve(t, "--config", config, "--disk-min-free", "1048576GiB", check)
 			assert.Equal(t, 73, code, out)
-			assert.Contains(t, out, "make room")
+			assert.Contains(t, out, "free some space")
 		}
 	})
 	t.Run("check explains", func(t *testing.T) {
@@ -126,7 +126,7 @@ func TestNodeRefusesToStart(t *testing.T) {
 		code, out := serve(t, "--config", config, "--tls-ca", none, "--admin-token", none,
 			"--backup-directory", none, "--disk-min-free", "1048576GiB", "--check")
 		assert.Equal(t, 78, code, out)
-		assert.Regexp(t, "tls.ca: .*\nadmin.token: .*\nbackup.directory: .*\ndata: .*make room", out)
+		assert.Regexp(t, "tls.ca: .*\nadmin.token: .*\nbackup.directory: .*\ndata: .*free some space", out)
 	})
 	t.Run("data directory in use", func(t *testing.T) {
 		first := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: []string{"serve", "--config", config}})

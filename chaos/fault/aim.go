@@ -27,7 +27,7 @@ func nodeAim(at *string, fallback string) field.Field {
 
 func checkNodeAim(s string) error {
 	if s != aimLeader && s != aimFollower && s != aimAny && !Numbered(s, 'n') {
-		return fmt.Errorf("%q is none of leader, follower, any, nor a node such as n1", s)
+		return fmt.Errorf("%q is not leader, follower, any, or a node such as n1", s)
 	}
 	return nil
 }

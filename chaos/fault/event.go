@@ -119,7 +119,7 @@ func depose(in *Injection, v values, how string) error {
 	if err != nil {
 		return err
 	}
-	// A node that has just been removed is no member, but may still be needed for a quorum.
+	// A node that has just been removed is not a member, but may still be needed for a quorum.
 	far := in.some(in.where(func(n NodeState) bool { return n.Name != leader && (n.Member || n.Running) }), 1<<10)
 	with := min(v.with, max(len(far)-1, 0)/2)
 	near, far := append([]string{leader}, far[:with]...), far[with:]

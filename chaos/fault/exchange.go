@@ -68,13 +68,13 @@ type Intruder struct {
 	// current contents of its disk. If CopyOf is empty, the intruder is a new node with an empty
 	// disk.
 	CopyOf string
-	// Restored means that the disk is no copy. It begins another epoch from the state of the last Restore, with Members.
+	// Restored means that the disk is not a copy. It begins another epoch from the state of the last Restore, with Members.
 	// Needs CanRestore.
 	Restored bool
 	// Members are the nodes and intruders with which a new node is to form a cluster, including
 	// itself.
 	Members []string
-	// Lies means that no node runs. Somebody has the key of one that is no member, and says whatever may
+	// Lies means that no node runs. Somebody has the key of one that is not a member, and says whatever may
 	// persuade the others. Needs CanLie.
 	Lies bool
 }

@@ -110,7 +110,7 @@ func New(kind string) *Effect {
 		return nil
 	}
 	if on := kinds[i].On; on != 0 {
-		return New(strings.TrimPrefix(kind, on.Begins(""))) // the event is no part of the effect
+		return New(strings.TrimPrefix(kind, on.Begins(""))) // the event is not part of the effect
 	}
 	e := &Effect{kind: &kinds[i]}
 	for _, f := range e.Fields() {

@@ -86,7 +86,7 @@ var linkKinds = []Kind{
 	},
 	{
 		Name: "middlebox", Family: network, Needs: CanForget, MinDuration: time.Second,
-		Does:  "a middlebox before a node forgets TCP connections that are idle for a time, and silently drops their packets",
+		Does:  "a middlebox in front of a node forgets TCP connections that are idle for a time, and silently drops their packets",
 		Heals: "no more connections are forgotten",
 		takes: []parameter{anyNode, by(20*time.Millisecond, 2*time.Second, 500*time.Millisecond)},
 		begin: func(in *Injection, v values) error {
@@ -95,13 +95,13 @@ var linkKinds = []Kind{
 	},
 	{
 		Name: "block-udp", Family: network, Needs: CanBlock, MinDuration: 5 * time.Second,
-		Does:  "a firewall drops all packets of UDP, so that only the other transport works",
+		Does:  "a firewall drops all UDP packets, so that only the other transport works",
 		Heals: "UDP passes again",
 		begin: func(in *Injection, _ values) error { return in.impairAll(LinkQuality{NoUDP: true}) },
 	},
 	{
 		Name: "block-tcp", Family: network, Needs: CanBlock, MinDuration: 5 * time.Second,
-		Does:  "a firewall drops all packets of TCP, so that only the other transport works",
+		Does:  "a firewall drops all TCP packets, so that only the other transport works",
 		Heals: "TCP passes again",
 		begin: func(in *Injection, _ values) error { return in.impairAll(LinkQuality{NoTCP: true}) },
 	},

@@ -18,5 +18,5 @@ func CompareNames(a, b string) int {
 	return cmp.Or(cmp.Compare(a[0], b[0]), cmp.Compare(len(a), len(b)), strings.Compare(a, b))
 }
 
-// IsClient reports whether a name is that of a client process.
+// IsClient reports whether a name belongs to a client process.
 func IsClient(name string) bool { return name[0] == 'c' }

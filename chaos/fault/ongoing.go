@@ -25,7 +25,7 @@ type Ongoing struct {
 	pauses holds[string, Pausing]
 	disks  *property[string, DiskQuality]
 	rates  *property[string, Rate]
-	// preempted holds the nodes whose threads lose the processor.
+	// preempted holds the nodes whose threads get descheduled.
 	preempted *property[string, Preemption]
 	// downs holds the processes that must not run. The state says whether a client process resumes
 	// its sessions when it is started again.

@@ -94,7 +94,7 @@ func bound(name string, at *int) field.Field { return field.Few(name, at, 1000, 
 
 func checkLock(path string) error {
 	if path != "/" && (!strings.HasPrefix(path, "/") || strings.HasSuffix(path, "/") || strings.ContainsAny(path, " #")) {
-		return fmt.Errorf("%q is no path of a lock", path)
+		return fmt.Errorf("%q is not a lock path", path)
 	}
 	return nil
 }

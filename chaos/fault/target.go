@@ -104,7 +104,7 @@ type LinkQuality struct {
 	// Duplicate and Reorder are the numbers of datagrams per million that arrive twice, or overtake
 	// others. They need CanMangle.
 	Duplicate, Reorder int
-	// Bandwidth is the limit in bytes a second; 0 means that of the settings.
+	// Bandwidth is the limit in bytes a second; 0 means the plan's setting.
 	Bandwidth int
 	// ForgetAfter is how long a TCP connection may be idle before a middlebox drops its packets for good; 0 means forever.
 	ForgetAfter time.Duration
@@ -128,15 +128,15 @@ type Processes interface {
 	Pause(name string, how Pausing) error
 	// Resume continues a paused process.
 	Resume(name string) error
-	// Preempt sets how often threads of a node lose the processor from now on, and for how long.
+	// Preempt sets how often threads of a node are descheduled from now on, and for how long.
 	// The zero Preemption means never. Needs CanPreempt.
 	Preempt(node string, p Preemption) error
 }
 
-// Preemption makes threads lose the processor just before they measure elapsed time. What they knew
+// Preemption makes threads get descheduled just before they measure elapsed time. What they knew
 // before may have changed when they continue.
 type Preemption struct {
-	// Share is the number of cases per million, Most the longest interruption.
+	// Share is the number of cases per million, Max the longest interruption.
 	Share int
 	Max   time.Duration
 	// Apply is how long the thread that applies entries is interrupted after each one.

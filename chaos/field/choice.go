@@ -9,7 +9,7 @@ import (
 	"lockstep/chaos/random"
 )
 
-// choice is one of a fixed list of words. An empty word is no choice.
+// choice is one of a fixed list of words. An empty word cannot be chosen.
 type choice struct {
 	words []string
 	// get and put access the value as the index of its word.
@@ -19,7 +19,7 @@ type choice struct {
 }
 
 // OneOf returns the field of a choice among words. The value is the index of a word; an empty word
-// is no choice.
+// cannot be chosen.
 func OneOf[T ~uint8](name string, at *T, words []string, fallback T) Field {
 	return Field{name, choice{words, func() int { return int(*at) }, func(i int) { *at = T(i) }, int(fallback)}}
 }
@@ -48,7 +48,7 @@ func (v choice) Set(text string) error {
 		v.put(i)
 		return nil
 	}
-	return fmt.Errorf("%q is none of %s%s", text, strings.Join(v.choices(), ", "), Near(text, v.choices()))
+	return fmt.Errorf("%q is not one of %s%s", text, strings.Join(v.choices(), ", "), Near(text, v.choices()))
 }
 
 func (v choice) choices() []string {
@@ -57,7 +57,7 @@ func (v choice) choices() []string {
 
 func (v choice) Check() error {
 	if v.Text() == "" {
-		return fmt.Errorf("%d is no choice; there are %s", v.get(), strings.Join(v.choices(), ", "))
+		return fmt.Errorf("%d is not a valid choice; expected one of %s", v.get(), strings.Join(v.choices(), ", "))
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ type Field struct {
 type Value interface {
 	// Text returns the value without spaces, in the form that Set accepts.
 	Text() string
-	// Set parses a text, or returns an error that says what was expected.
+	// Set parses a string, or returns an error that says what was expected.
 	Set(text string) error
 	// Check returns an error if the current value is invalid.
 	Check() error
@@ -21,7 +21,7 @@ type Value interface {
 	IsDefault() bool
 	// Reset restores the default.
 	Reset()
-	// Simpler returns texts of simpler values, the most different first. Repeated simplification
+	// Simpler returns simpler values as strings, the most different first. Repeated simplification
 	// terminates.
 	Simpler() []string
 	// Likely draws a value that has an effect: not too far from the default.

@@ -99,11 +99,11 @@ func (v number[T]) Some(n uint64) string {
 	return v.Format(v.Min + T(n%span))
 }
 
-// Duration returns the field of a length of time.
+// Duration returns the field of a duration.
 func Duration(name string, at *time.Duration, least, most, fallback time.Duration) Field {
 	return Number[time.Duration]{
 		At: at, Min: least, Max: most, Default: fallback,
-		Format: time.Duration.String, Parse: time.ParseDuration, Expected: "a length of time such as 250ms",
+		Format: time.Duration.String, Parse: time.ParseDuration, Expected: "a duration such as 250ms",
 	}.Named(name)
 }
 
@@ -151,7 +151,7 @@ func ParsePercent(s string) (int64, error) {
 	whole, part, dotted := strings.Cut(digits, ".")
 	if !percent || len(whole) == 0 || len(whole) > 6 || len(part) > 4 || dotted && part == "" ||
 		strings.Trim(whole+part, "0123456789") != "" || len(text)-len(digits) > 1 {
-		return 0, fmt.Errorf("field: %q is no percentage", s)
+		return 0, fmt.Errorf("field: %q is not a percentage", s)
 	}
 	n, err := strconv.ParseInt(whole+part+strings.Repeat("0", 4-len(part)), 10, 64)
 	if err != nil {

@@ -25,5 +25,5 @@ func TestBehindLeavesOutWhoCannotReachTheLeader(t *testing.T) {
 	nodes[0].Running = false
 	assert.Equal(t, []string{"n1"}, core.Behind(nodes, 7, "", joined), "what does not run is behind")
 	nodes[0].Member = false
-	assert.Empty(t, core.Behind(nodes, 7, "", joined), "who is no member has nothing to catch up with")
+	assert.Empty(t, core.Behind(nodes, 7, "", joined), "who is not a member has nothing to catch up with")
 }

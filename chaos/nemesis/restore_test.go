@@ -43,7 +43,7 @@ func TestRestoreDoesNotUseLostDisks(t *testing.T) {
 			assert.NotContains(t, calls[0], lost)
 			assert.NotContains(t, strings.Join(calls, "\n"), "start "+lost)
 		}
-		assert.NotContains(t, calls[0], "n7", "a spare is no member")
+		assert.NotContains(t, calls[0], "n7", "a spare is not a member")
 	})
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // ErrNoInitialLeader means that the cluster elected no leader before the first fault.
-var ErrNoInitialLeader = errors.New("nemesis: no leader at the beginning")
+var ErrNoInitialLeader = errors.New("nemesis: no leader was elected at the start")
 
 // Outcome is the result of a run, apart from its history.
 type Outcome struct {

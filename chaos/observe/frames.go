@@ -36,7 +36,7 @@ func requestOf(f *lockstepv1.ClientFrame) history.Command {
 	return c
 }
 
-// SecretHash returns what the log has in the place of a secret.
+// SecretHash returns what the log stores instead of a secret.
 func SecretHash(secret []byte) string {
 	hash := sha256.Sum256(secret)
 	return hex.EncodeToString(hash[:])

@@ -22,7 +22,7 @@ type Limits struct {
 	// Can lists the target's capabilities; 0 means all. Draw omits kinds of faults that need
 	// others.
 	Can fault.Capabilities
-	// Transport is that of the plan; 0 means Plain.
+	// Transport is the plan's transport; 0 means Plain.
 	Transport Transport
 	// Kinds are the kinds of faults to draw from, as fault.Kind.Among selects them; nil means all. If Kinds is set, the
 	// plan contains each of them that is possible.

@@ -52,7 +52,7 @@ func drawKeys(r *rand.Rand) *Keys {
 	a.Roams = random.OneIn(r, 3)
 	a.Again = random.OneIn(r, 3)
 	a.Abandons = random.OneIn(r, 8)
-	if random.OneIn(r, 3) { // only the pollers of a hot key stand in line
+	if random.OneIn(r, 3) { // only the pollers of a hot key are queued
 		a.First = 0
 		a.Count = 1
 		a.Times = random.Between(r, 4, 16)

@@ -141,7 +141,7 @@ func (c *burst) worker(r *rand.Rand, full string, present []weighted[habit], int
 	return w
 }
 
-// think draws a pause around the given pace, sometimes none.
+// think draws a pause around the given interval, sometimes none.
 func (c *burst) think(r *rand.Rand, interval time.Duration) time.Duration {
 	if random.OneIn(r, 5) {
 		return 0

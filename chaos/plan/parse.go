@@ -26,7 +26,7 @@ const (
 )
 
 // ErrInvalid is wrapped by every *SyntaxError and by the errors of Plan.Validate.
-var ErrInvalid = errors.New("plan: the plan makes no sense")
+var ErrInvalid = errors.New("plan: invalid plan")
 
 // SyntaxError reports the line and word of a plan's text that are invalid, and why. It wraps
 // ErrInvalid.
@@ -123,7 +123,7 @@ func (in *reader) next() string {
 // once returns an error if the word has occurred before.
 func (in *reader) once(what, word string) error {
 	if before := in.seen[what]; before > 0 {
-		return in.fail(word, "stood in line %d already", before)
+		return in.fail(word, "already appears in line %d", before)
 	}
 	in.seen[what] = in.number
 	return nil
@@ -142,7 +142,7 @@ func (in *reader) line() error {
 	read := lineKinds[kind]
 	if read == nil {
 		kinds := slices.Sorted(maps.Keys(lineKinds))
-		return in.fail(kind, "no line begins so; there are %s%s", strings.Join(kinds, ", "), field.Near(kind, kinds))
+		return in.fail(kind, "unknown keyword; expected one of %s%s", strings.Join(kinds, ", "), field.Near(kind, kinds))
 	}
 	in.count++
 	if in.count > MaxDecisions {
@@ -152,7 +152,7 @@ func (in *reader) line() error {
 		return err
 	}
 	if rest := in.next(); rest != "" {
-		return in.fail(rest, "nothing more is expected here")
+		return in.fail(rest, "unexpected word")
 	}
 	return nil
 }
@@ -169,7 +169,7 @@ func (in *reader) readSeed() error {
 	text := in.next()
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return in.fail(text, "the seed is a whole number below 2^64")
+		return in.fail(text, "the seed must be an integer below 2^64")
 	}
 	in.plan.Seed = n
 	return in.once("seed", text)
@@ -194,7 +194,7 @@ func (in *reader) readSetting() error {
 func (in *reader) readClock() error {
 	c := Clock{Name: in.next()}
 	if !fault.Numbered(c.Name, 'n') && !fault.Numbered(c.Name, 'c') {
-		return in.fail(c.Name, "a clock is that of a node or client process, such as n1 or c1")
+		return in.fail(c.Name, "a clock must belong to a node or client process, such as n1 or c1")
 	}
 	if err := in.once("clock "+c.Name, c.Name); err != nil {
 		return err
@@ -210,7 +210,7 @@ func (in *reader) readClock() error {
 func (in *reader) worker() (*Worker, error) {
 	full := in.next()
 	if err := checkWorker(full); err != nil {
-		return nil, in.fail(full, "a worker is named as c1/w2: a client process, and a worker of it")
+		return nil, in.fail(full, "expected a client process and one of its workers, such as c1/w2")
 	}
 	i, known := in.workers[full]
 	if !known {
@@ -245,7 +245,7 @@ func (in *reader) readStep() error {
 	word := in.next()
 	s.Do = newAction(word)
 	if s.Do == nil {
-		return in.fail(word, "no step is called so; there are %s%s", strings.Join(actionNames(), ", "), field.Near(word, actionNames()))
+		return in.fail(word, "unknown step; expected one of %s%s", strings.Join(actionNames(), ", "), field.Near(word, actionNames()))
 	}
 	if err := in.values(s.Do.fields()); err != nil {
 		return err
@@ -273,7 +273,7 @@ func (in *reader) readFault() error {
 	}
 	f.What = fault.New(word)
 	if f.What == nil {
-		return in.fail(word, "no kind of fault is called so%s", field.Near(word, kindNames()))
+		return in.fail(word, "unknown kind of fault%s", field.Near(word, kindNames()))
 	}
 	if f.For == noDuration {
 		f.For = f.least()
@@ -302,10 +302,10 @@ func (in *reader) values(fields []field.Field) error {
 		i := slices.IndexFunc(fields, func(f field.Field) bool { return f.Name == name })
 		if i < 0 {
 			names := fieldNames(fields)
-			return in.fail(name, "no such value here%s%s", list("; there are ", names), field.Near(name, names))
+			return in.fail(name, "unknown field%s%s", list("; expected one of ", names), field.Near(name, names))
 		}
 		if named[name] {
-			return in.fail(name, "stands twice in the line")
+			return in.fail(name, "appears twice in the line")
 		}
 		named[name] = true
 		if err := fields[i].Set(text); err != nil {

@@ -17,7 +17,7 @@ func path(name string, at *string, fallback string) field.Field {
 
 func checkPath(s string) error {
 	if !strings.HasPrefix(s, "/") || strings.ContainsFunc(s, blank) || strings.Contains(s, "#") || len(s) > maxPath {
-		return fmt.Errorf("%q is no path: it begins with a slash and has no spaces and no #", s)
+		return fmt.Errorf("%q is not a path: it must begin with a slash, and contain no spaces or #", s)
 	}
 	return nil
 }

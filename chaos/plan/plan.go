@@ -227,7 +227,7 @@ func (f *Fault) least() time.Duration {
 
 func checkWorkerName(s string) error {
 	if !fault.Numbered(s, 'w') {
-		return fmt.Errorf("%q is no worker of the process, such as w1", s)
+		return fmt.Errorf("%q is not a worker of the process, such as w1", s)
 	}
 	return nil
 }
@@ -244,7 +244,7 @@ func (p Plan) Validate() error {
 	seen := map[string]bool{}
 	refuseTwice := func(name string) {
 		if seen[name] {
-			problems = append(problems, fmt.Errorf("%w: %s stands in it twice", ErrInvalid, name))
+			problems = append(problems, fmt.Errorf("%w: %s appears twice", ErrInvalid, name))
 		}
 		seen[name] = true
 	}

@@ -182,7 +182,7 @@ func (in *reader) readNamespace() error {
 
 func checkNamespace(s string) error {
 	if err := checkPath(s); err != nil || NamespaceOf(s) != s {
-		return fmt.Errorf("%q is no namespace: it is one segment such as /a, or / for all others", s)
+		return fmt.Errorf("%q is not a namespace: expected one segment such as /a, or / for all others", s)
 	}
 	return nil
 }

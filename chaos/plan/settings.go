@@ -79,7 +79,7 @@ type Settings struct {
 	// Limits of the replicated state.
 	Sessions, Locks, RequestsPerLock, HoldingsPerSession    int
 	WaitsPerSession, DuePerEntry, FreedPerEntry, ValueBytes int
-	// MovesPerEntry is the engine's budget for work on queues; 0 means that of the product.
+	// MovesPerEntry is the engine's budget for work on queues; 0 means the production value.
 	MovesPerEntry int
 	// DeferSearches leaves all deadlock searches to later entries.
 	DeferSearches bool

@@ -102,7 +102,7 @@ func ttl(name string, at *time.Duration, fallback time.Duration) field.Field {
 func grace(name string, at *Grace) field.Field {
 	return field.Number[Grace]{
 		At: at, Min: GraceDefault, Max: maxGrace, Default: GraceDefault,
-		Format: Grace.String, Parse: parseGrace, Expected: "a percentage from 2% to 90%, nor default, nor smallest",
+		Format: Grace.String, Parse: parseGrace, Expected: "a percentage from 2% to 90%, default, or smallest",
 	}.Named(name)
 }
 
@@ -131,7 +131,7 @@ func parseGrace(s string) (Grace, error) {
 	digits, percent := strings.CutSuffix(s, "%")
 	n, err := strconv.Atoi(digits)
 	if err != nil || !percent || n < 2 || n > maxGrace {
-		return 0, fmt.Errorf("plan: %q is no grace", s)
+		return 0, fmt.Errorf("plan: %q is not a grace period", s)
 	}
 	return Grace(n), nil
 }

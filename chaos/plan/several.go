@@ -163,12 +163,12 @@ func (v requested) Set(text string) error {
 
 func (v requested) Check() error {
 	if n := len(*v.at); n == 0 || n > maxAtOnce {
-		return fmt.Errorf("%d locks are asked for at once, and not 1 to %d", n, maxAtOnce)
+		return fmt.Errorf("%d locks in one request: want 1 to %d", n, maxAtOnce)
 	}
 	seen := map[string]bool{}
 	for _, w := range *v.at {
 		if again, err := parseLockRequest(w.String()); err != nil || again != w || strings.Contains(w.Path, ",") {
-			return fmt.Errorf("%q is no lock such as /a, /b:shared or /c:2of5", w.String())
+			return fmt.Errorf("%q is not a lock such as /a, /b:shared or /c:2of5", w.String())
 		}
 		if seen[w.Path] {
 			return fmt.Errorf("%s is named twice", w.Path)

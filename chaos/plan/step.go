@@ -48,7 +48,7 @@ type Acquire struct {
 	Hold, Delay time.Duration
 	// Persistent lets a grant with a Hold outlive its session until the hold ends.
 	Persistent bool
-	// Timeout is the timeout of the acquire's context; 0 means none. A short timeout causes a
+	// Timeout is the timeout of the acquire's context; 0 means none. Plans call it "patience". A short one causes a
 	// cancellation.
 	Timeout time.Duration
 	// Through selects the part of the client to use. DoFunc and Locker acquire and release by
@@ -84,7 +84,7 @@ type Acquire struct {
 type Burst struct {
 	Path string
 	Mode Mode
-	// Size is the number of requests. They take turns with the owner IDs 1 to Owners; with 0, each has a new one.
+	// Size is the number of requests. They cycle through the owner IDs 1 to Owners; with 0, each has a new one.
 	Size, Owners int
 	// Keep is how long each request keeps its lock at least.
 	Keep time.Duration
@@ -342,20 +342,20 @@ func bound(name string, at *time.Duration, fallback time.Duration) field.Field {
 			}
 			return d, err
 		},
-		Expected: "a length of time such as 250ms, nor forever",
+		Expected: "a duration such as 250ms, or forever",
 	}.Named(name)
 }
 
 func checkWorker(s string) error {
 	if client, worker, found := strings.Cut(s, "/"); !found || !fault.Numbered(client, 'c') || !fault.Numbered(worker, 'w') {
-		return fmt.Errorf("%q is no worker such as c1/w2", s)
+		return fmt.Errorf("%q is not a worker such as c1/w2", s)
 	}
 	return nil
 }
 
 func checkNode(s string) error {
 	if !fault.Numbered(s, 'n') {
-		return fmt.Errorf("%q is no node such as n1", s)
+		return fmt.Errorf("%q is not a node such as n1", s)
 	}
 	return nil
 }

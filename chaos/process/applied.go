@@ -115,7 +115,7 @@ func (t *appliedLog) line(node string, line []byte) error {
 			t.events = append(t.events, placed{l.At, e})
 		}
 	default:
-		return fmt.Errorf("%w: a applied does not tell of %v", history.ErrValue, l.Kind())
+		return fmt.Errorf("%w: unexpected %v in a file of applied entries", history.ErrValue, l.Kind())
 	}
 	return nil
 }
@@ -125,7 +125,7 @@ func (t *appliedLog) entry(index uint64, e seenEntry) {
 	if known {
 		t.checks++
 		if first.sum != e.sum && len(t.disagreements) < maxDisagreements {
-			const says = "at index %d %s applied another entry, or to another effect, than %s: %.300s and %.300s"
+			const says = "at index %d %s applied a different entry, or got a different result, than %s: %.300s and %.300s"
 			t.disagreements = append(t.disagreements, fmt.Sprintf(says, index, e.node, first.node, e.line, first.line))
 		}
 	}

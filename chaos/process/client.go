@@ -34,7 +34,7 @@ type session struct {
 	tell func([]byte)
 
 	mu sync.Mutex
-	// acts holds the requested writes by the number of their question. done is set by the process's
+	// acts holds the requested writes by the ID of their call. done is set by the process's
 	// last message.
 	acts map[uint64]*act
 	done bool
@@ -96,7 +96,7 @@ func (s *session) ended(code int, stopping bool) {
 	switch {
 	case code == 0:
 		c.world.tell(c.name, history.ProcessStopped, "")
-	case code > bySignal: // by its own hand: a step says so
+	case code > bySignal: // a step told it to crash
 		c.world.tell(c.name, history.ProcessCrashed, "")
 	default:
 		c.halted(code, stopping)
@@ -113,7 +113,7 @@ func (c *clientProcess) send(t agent.Message) {
 func encoded[T agent.Begin | agent.Message](t T) []byte {
 	line, err := json.Marshal(t)
 	if err != nil {
-		panic("process: what agents are told has a form: " + err.Error())
+		panic("process: cannot encode a message to an agent: " + err.Error())
 	}
 	return append(line, '\n')
 }
@@ -151,19 +151,19 @@ func (s *session) line(line []byte) {
 	case agent.LetterEvent:
 		l, err := history.ParseLine(body)
 		if err != nil {
-			w.broke(fmt.Errorf("process: what %s prints cannot be read: %w", s.client.name, err))
+			w.broke(fmt.Errorf("process: cannot parse an event from %s: %w", s.client.name, err))
 			return
 		}
 		s.book.put(l.At, l.Event)
 	case agent.LetterSay:
 		var say agent.Request
 		if err := json.Unmarshal(body, &say); err != nil {
-			w.broke(fmt.Errorf("process: what %s says cannot be read: %w", s.client.name, err))
+			w.broke(fmt.Errorf("process: cannot parse a request from %s: %w", s.client.name, err))
 			return
 		}
 		s.hear(say)
 	default:
-		w.broke(fmt.Errorf("process: %s prints %.60q, which means nothing", s.client.name, line))
+		w.broke(fmt.Errorf("process: unexpected output from %s: %.60q", s.client.name, line))
 	}
 }
 
@@ -206,7 +206,7 @@ func (s *session) decide(id uint64, e history.Act) {
 		s.acts[id] = &act{placed: placed{w.Now(), e}}
 	})
 	if err := write(context.Background(), e, nil); err != nil {
-		w.broke(fmt.Errorf("process: the guarded resource does not decide: %w", err))
+		w.broke(fmt.Errorf("process: the guarded resource failed: %w", err))
 	}
 }
 

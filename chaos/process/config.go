@@ -29,7 +29,7 @@ type Config struct {
 }
 
 // ErrConfig is returned by New if a required field is missing.
-var ErrConfig = errors.New("process: something is missing")
+var ErrConfig = errors.New("process: incomplete configuration")
 
 // Can lists the capabilities of this target. Clocks and disks are those of the machine, so only the
 // simulator makes them go wrong. The only supported membership change is a replacement. Transfers

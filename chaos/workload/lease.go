@@ -71,7 +71,7 @@ func wholeMs(d time.Duration) time.Duration {
 	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
 }
 
-// unique returns a text that occurs once in a run.
+// unique returns a string that occurs once in a run.
 func (w *worker) unique() string {
 	w.written++
 	return w.name + "." + itoa(w.cfg.Incarnation) + "." + itoa(w.written)

@@ -76,7 +76,7 @@ type Backdating interface {
 }
 
 // ErrMissing is returned by Run if a dependency is missing, or if the plan has no such process.
-var ErrMissing = errors.New("workload: something is missing")
+var ErrMissing = errors.New("workload: incomplete configuration")
 
 func (d Deps) complete() bool {
 	return d.Open != nil && d.Network != nil && d.Address != nil &&

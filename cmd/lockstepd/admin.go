@@ -38,7 +38,7 @@ func adminConfig(s *settings.Settings, identity *renewal.Reloader, logger *slog.
 		return cfg, nil, err
 	}
 	if err := checkToken(s); err != nil {
-		logger.Error("the node starts, but nobody can use admin.token until its file is corrected", "reason", err)
+		logger.Error("admin.token is unusable; requests with a token are refused until its file is fixed", "reason", err)
 	}
 	if s.Admin.TLS() {
 		cfg.TLS = adminserver.TLS(identity.Current, own)
@@ -56,7 +56,7 @@ func checkToken(s *settings.Settings) error {
 	return withRemedy(adminserver.CheckToken(s.Admin.Token), "")
 }
 
-// adminPair reads the own certificate of the admin HTTP server. It returns nil if there is none.
+// adminPair reads the admin HTTP server's own certificate. It returns nil if there is none.
 func adminPair(s *settings.Settings) (*adminserver.Pair, error) {
 	if s.Admin.Certificate == "" {
 		return nil, nil //nolint:nilnil // the server uses the node's certificate

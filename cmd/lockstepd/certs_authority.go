@@ -29,7 +29,7 @@ run "lockstepd certs renew" and copy the folders to their machines:
 
   1. lockstepd certs authority add     creates the next authority, which everybody must trust first
   2. lockstepd certs authority use     lets it issue all certificates from now on
-  3. lockstepd certs authority drop    ends the trust in the former authority
+  3. lockstepd certs authority drop    stops trusting the former authority
 
 It is safe to repeat each step. docs/run.md says how to check that a step is complete.`,
 		Example: "  lockstepd certs authority --dir pki",
@@ -47,7 +47,7 @@ func authorityAdd(stdout io.Writer, dir *string) *cobra.Command {
 		Use:   "add",
 		Short: "Create the next authority, which issues no certificates yet",
 		Long: `Creates the next authority of the same cluster. From now on, all folders that "lockstepd certs"
-writes contain both authorities. The command does nothing if there are two already.`,
+writes contain both authorities. The command does nothing if there are already two.`,
 		Example: "  lockstepd certs authority add --dir pki",
 		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
@@ -57,7 +57,7 @@ writes contain both authorities. The command does nothing if there are two alrea
 			}
 			said := "Created the next authority.\n"
 			if !added {
-				said = "There are two authorities already, so nothing has changed.\n"
+				said = "There are already two authorities, so nothing has changed.\n"
 			}
 			return showAuthorities(stdout, *dir, said)
 		},
@@ -69,7 +69,7 @@ writes contain both authorities. The command does nothing if there are two alrea
 func authorityUse(stdout io.Writer, dir *string) *cobra.Command {
 	return &cobra.Command{
 		Use:   "use [ID]",
-		Short: "Let the newest authority, or the one with an ID, issue all certificates",
+		Short: "Issue all certificates from the newest authority, or the one with the given ID",
 		Long: `Lets the newest authority issue all certificates from now on. All nodes and clients must trust it by
 then. With the ID of the former authority, the command goes one step back.`,
 		Example: "  lockstepd certs authority use --dir pki",
@@ -86,9 +86,9 @@ then. With the ID of the former authority, the command goes one step back.`,
 func authorityDrop(stdout io.Writer, dir *string) *cobra.Command {
 	return &cobra.Command{
 		Use:   "drop [ID]",
-		Short: "End the trust in the former authority, or in the one with an ID",
+		Short: "Stop trusting the former authority, or the one with the given ID",
 		Long: `Removes the former authority and its key. All nodes and clients must have certificates of the other
-one by then. With the ID of the next authority, the command gives that one up.`,
+one by then. With the ID of the next authority, the command removes that one instead.`,
 		Example: "  lockstepd certs authority drop --dir pki",
 		Args:    rangeArgs(0, 1, "ID"),
 		RunE: func(_ *cobra.Command, args []string) error {

@@ -21,8 +21,8 @@ func certsRenew(stdout io.Writer) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "renew DIR...",
 		Short: "Renew the certificates in one or more folders",
-		Long: `Replaces the certificates of nodes and clients in the given folders by new ones with the same names, and
-ca.pem by the one of the authority. It does not need the old keys. It is safe to repeat the command.
+		Long: `Replaces the certificates of nodes and clients in the given folders with new ones of the same names, and
+ca.pem with the authority's copy. It does not need the old keys. It is safe to repeat the command.
 
 Copy the files to their machines afterwards. Nodes and clients notice them without a restart.`,
 		Example: "  lockstepd certs renew n1 n2 n3 client --authority pki",

@@ -69,7 +69,7 @@ func checkAccess(s *settings.Settings) error {
 		ports, err := listen(one)
 		if err == nil {
 			ports.Close()
-		} else if codeOf(err) != exits.Busy { // the node runs already, or the configuration is for another machine
+		} else if codeOf(err) != exits.Busy { // the node is already running, or the configuration is for another machine
 			problems = append(problems, err)
 		}
 	}
@@ -90,7 +90,7 @@ func backupDirectory(directory string) error {
 func checkFreeSpace(s *settings.Settings) error {
 	// After an error, the check of the directory says why.
 	if free, err := disk.Free(nearestExisting(s.Data)); err == nil && free < uint64(s.Disk.MinFree) {
-		return fmt.Errorf("data: %w: %s has %d MiB, and the node does not start with less than %d MiB: make room, or lower disk.min-free",
+		return fmt.Errorf("data: %w: %s has %d MiB, and the node does not start with less than %d MiB: free some space, or lower disk.min-free",
 			disk.ErrNoSpace, s.Data, free>>20, s.Disk.MinFree>>20)
 	}
 	return nil
@@ -123,7 +123,7 @@ func checkWritable(key, directory string) error {
 	}
 	name := userName(os.Geteuid())
 	remedy := cmp.Or(pathRemedy(directory, err),
-		fmt.Sprintf("give it to this user (%s %s %s), or choose another directory", advice, name, directory))
+		fmt.Sprintf("change its owner (%s %s %s), or choose another directory", advice, name, directory))
 	return coded(exits.Config, "%s: the user %s cannot write to %s: %w; %s", key, name, directory, err, remedy)
 }
 
@@ -149,7 +149,7 @@ func mayWrite(path string, directory bool) error {
 	return nil
 }
 
-// becomeOwner makes root the owner of the data, as whom the node runs. Data that does not exist yet will belong to the
+// becomeOwner switches from root to the data's owner, who runs the node. Data that does not exist yet will belong to the
 // owner of the folder in which it is created.
 func becomeOwner(data string) error {
 	data = nearestExisting(data)

@@ -37,13 +37,13 @@ func pathRemedy(path string, err error) string {
 	closed := errors.Is(unix.Access(above, unix.X_OK), fs.ErrPermission)
 	switch {
 	case errors.Is(err, syscall.EROFS):
-		return "choose another place: no owner can write there, and the service cannot write to /etc and /usr"
+		return "choose another location: this location is read-only, as /etc and /usr are for the service"
 	case errors.Is(err, fs.ErrNotExist) && temporary(path):
-		return "choose another place: the service has its own /tmp and /var/tmp, and /run does not outlast a restart of the machine"
+		return "choose another location: the service has its own /tmp and /var/tmp, and /run does not survive a reboot"
 	case closed && os.Getenv(asServiceVariable) != "" && within(above, "/home", "/root"):
-		return "choose another place: the service sees nothing of /home and /root"
+		return "choose another location: the service cannot access /home or /root"
 	case closed:
-		return fmt.Sprintf("let the user %s enter %s (chmod o+x %s), or choose another place", userName(os.Geteuid()), above, above)
+		return fmt.Sprintf("let the user %s enter %s (chmod o+x %s), or choose another location", userName(os.Geteuid()), above, above)
 	}
 	return ""
 }

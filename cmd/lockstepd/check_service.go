@@ -81,7 +81,7 @@ func transient(unit, file string) []string {
 	return slices.Concat(command, []string{"--"}, start, []string{"--check"})
 }
 
-// runAsService runs the command of asService. Its error is that of the check. asked is false if systemd cannot run it.
+// runAsService runs the command of asService. It returns the check's error. asked is false if systemd cannot run it.
 func runAsService(command []string, stdout io.Writer) (asked bool, err error) {
 	var said bytes.Buffer
 	run := exec.Command(command[0], command[1:]...)
@@ -96,5 +96,5 @@ func runAsService(command []string, stdout io.Writer) (asked bool, err error) {
 	}
 	why, asked := strings.CutPrefix(strings.TrimSpace(said.String()), "lockstepd: ")
 	return asked, coded(exits.Code(run.ProcessState.ExitCode()),
-		"%s\nThis is what the service would meet. `systemctl cat %s` shows its settings.", why, serviceUnit)
+		"%s\nThe service would get this error. `systemctl cat %s` shows its settings.", why, serviceUnit)
 }

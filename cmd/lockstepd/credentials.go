@@ -57,7 +57,7 @@ func loadCredentials(s *settings.Settings, files renewal.Files) (*certs.Credenti
 			who = "node " + c.Node
 		}
 		return nil, coded(exits.Config,
-			"tls.certificate: %s is of %s, but this is node %s: correct the setting node, or issue one with `lockstepd certs node %s`",
+			"tls.certificate: %s belongs to %s, but this is node %s: fix the option node, or issue one with `lockstepd certs node %s`",
 			s.TLS.Certificate, who, s.Node, s.Node)
 	}
 	if err := c.Check(); err != nil {

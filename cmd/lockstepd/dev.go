@@ -40,7 +40,7 @@ halted because its disk is full is not, and "lockstep status" says why it is dow
 The command also serves the HTTP API on 127.0.0.1 without TLS and without credentials, and writes
 that address to DIR/client/http. Every user of this machine is an operator there.
 
-With --redis, the first node serves lock clients of Redis at that address, with and without TLS, and
+With --redis, the first node serves Redis lock clients at that address, with and without TLS, and
 the others at the next free ports. Clients need no password there, unless you add --redis-login.`,
 		Example: `  lockstepd dev
   lockstepd dev --data /tmp/play --nodes 5
@@ -68,7 +68,7 @@ the others at the next free ports. Clients need no password there, unless you ad
 		}
 		return nil
 	})
-	cmd.Flags().BoolVar(&cfg.RedisLogin, "redis-login", false, "Redis clients must show a password or a certificate")
+	cmd.Flags().BoolVar(&cfg.RedisLogin, "redis-login", false, "Redis clients must present a password or a certificate")
 	cmd.Flags().AddFlag(level)
 	return cmd
 }
@@ -95,7 +95,7 @@ func runDev(parent context.Context, cfg dev.Config, level string, stdout io.Writ
 
 // healthChecker requests the cluster's health through an ordinary client.
 type healthChecker struct {
-	// mu is held during a question.
+	// mu is held during a health check.
 	mu     sync.Mutex
 	client *client.Client
 	// steer is set until the asker has tried to make the first node the leader. Clients of Redis stay with the node that they are given,
@@ -136,7 +136,7 @@ func (a *healthChecker) ask(ctx context.Context, l launch.Layout, p *launch.Plan
 		return dev.Health{Answering: h.Answering}
 	}
 	if h.Leader != "" {
-		a.closeLocked() // this is usually the last question, and an open client would keep waking the nodes
+		a.closeLocked() // this is usually the last check, and an open client would keep waking the nodes
 	}
 	return h
 }

@@ -32,14 +32,14 @@ func healthCommand(stdout io.Writer, standard string) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "health",
-		Short: "Ask the node on this machine whether it runs",
-		Long: `Asks the admin HTTP server of the node on this machine. The exit code is 0 if the node runs, or, with
+		Short: "Check the health of the node on this machine",
+		Long: `Asks the admin HTTP server of the node on this machine. The exit code is 0 if the node is up, or, with
 --ready, if it can serve clients. Otherwise it is 1, and the message has the reason.
 
 The address of the server is admin.listen in the node's configuration file, or --admin-listen. Without
 either, it is the default address.
 
-Containers need no other program for their health checks. Restart a node that does not run. Send
+Containers need no other program for their health checks. Restart a node that is down. Send
 clients to other nodes while it is not ready, but do not restart it: it may be waiting for them.`,
 		Example: `  lockstepd health
   lockstepd health --ready
@@ -102,9 +102,9 @@ func askAdmin(ctx context.Context, admin settings.Admin, path string) (string, e
 	}}).Do(request)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return "", coded(exits.Failure, "health: no node runs here: nothing listens on admin.listen, %s", listen)
+		return "", coded(exits.Failure, "health: no node is running here: nothing is listening on admin.listen, %s", listen)
 	case errors.Is(err, context.DeadlineExceeded):
-		return "", coded(exits.Failure, "health: the node does not answer in time on admin.listen, %s", listen)
+		return "", coded(exits.Failure, "health: the node did not answer in time on admin.listen, %s", listen)
 	case err != nil:
 		return "", coded(exits.Failure, "health: %w", err)
 	}
@@ -115,7 +115,7 @@ func askAdmin(ctx context.Context, admin settings.Admin, path string) (string, e
 	}
 	text := strings.TrimPrefix(strings.TrimSpace(string(body)), "nodes: ")
 	if response.StatusCode == http.StatusBadRequest && !admin.TLS() { // no node refuses the request itself
-		return "", coded(exits.Failure, "health: the node's admin server wants HTTPS: name the node's configuration with --config")
+		return "", coded(exits.Failure, "health: the node's admin server requires HTTPS: pass the node's configuration with --config")
 	}
 	if response.StatusCode != http.StatusOK {
 		return "", coded(exits.Failure, "health: %s", text)

@@ -126,7 +126,7 @@ func TestDirectoryOfAnotherNodeIsNotToBeRemoved(t *testing.T) {
 	require.NoError(t, err)
 	_, err = openDirectory(&s.Settings, logger)
 	require.ErrorIs(t, err, disk.ErrLocked)
-	require.ErrorContains(t, err, "this node runs already")
+	require.ErrorContains(t, err, "this node is already running")
 	require.ErrorContains(t, recoverFrom(t.Context(), &s.Settings, "", false, io.Discard), "stop this node first")
 	s.Node = "n3"
 	for _, running := range []bool{true, false} {

@@ -46,7 +46,7 @@ func rootCommand(stdout, stderr io.Writer) *cobra.Command {
 		Short: "Run a Lockstep node or a development cluster",
 		Long: `lockstepd is the server of Lockstep, a distributed lock service.
 
-Exit codes: 0 stopped on request; 64 wrong flags; 70 halted to protect its guarantees (start it
+Exit codes: 0 stopped on request; 64 invalid flags; 70 halted to protect its guarantees (start it
 again); 73 disk full (free some space first); 74 disk failed or data damaged; 75 port or data
 directory in use; 78 configuration, certificates or data directory unusable.`,
 		Example: `  lockstepd dev
@@ -63,7 +63,7 @@ directory in use; 78 configuration, certificates or data directory unusable.`,
 	return root
 }
 
-// rangeArgs requires least to most arguments. Errors call a missing one by the name.
+// rangeArgs bounds the number of arguments. name describes a missing argument in errors.
 func rangeArgs(least, most int, name string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {

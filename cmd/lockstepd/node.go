@@ -202,7 +202,7 @@ func directoryError(s *settings.Settings, err error) error {
 			"name the directory of this node, or correct node and cluster. Do not remove %s, unless %s has never been in use",
 			s.Data, have.Node, have.Cluster, s.Node, s.Cluster, s.Data, have.Node)
 	case errors.Is(err, disk.ErrLocked):
-		return fmt.Errorf("data directory %s: %w: this node runs already, or a command reads its data", s.Data, disk.ErrLocked)
+		return fmt.Errorf("data directory %s: %w: this node is already running, or a command is reading its data", s.Data, disk.ErrLocked)
 	default:
 		return fmt.Errorf("data directory %s: %w", s.Data, err)
 	}
@@ -321,9 +321,9 @@ func haltCode(reason error, free, segment settings.Bytes) exits.Code {
 }
 
 func advice(code exits.Code) string {
-	switch code { //nolint:exhaustive // the other codes are no halts
+	switch code { //nolint:exhaustive // the other codes do not mean a halt
 	case exits.DiskFull:
-		return "make room on the disk, then start the node again; no acknowledged data is lost"
+		return "free some disk space, then start the node again; no acknowledged data is lost"
 	case exits.Disk:
 		return "check the disk before you start the node again (docs/repair.md); the other nodes have all acknowledged data"
 	default:
@@ -344,7 +344,7 @@ func openAudit(s *settings.Settings, epoch uint64, logger *slog.Logger) (*auditl
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
 		return nil, coded(exits.Config, "audit.directory: %w (to run without an audit log, set audit.size to 0B)", err)
 	case err != nil: // the disk: the service must not depend on this log
-		logger.Error("this node keeps no audit log until it is restarted", "reason", err)
+		logger.Error("the audit log is disabled until this node restarts", "reason", err)
 	}
 	return log, nil
 }

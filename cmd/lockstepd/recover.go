@@ -39,7 +39,7 @@ func recoverCommand(stdout io.Writer) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Continue with one node after a majority of the disks is lost",
-		Long: `Lets a cluster go on from the data of this node, after a majority of its disks has been lost for
+		Long: `Lets a cluster continue from the data of this node, after a majority of its disks has been lost for
 good. While a majority of the voters can still be started with their disks, start them instead:
 then nothing is lost.
 
@@ -53,7 +53,7 @@ all earlier ones. Old clients keep their locks until their sessions would have e
 data cannot join; add them again with empty data directories.
 
 The node serves two seconds after its start. Until then, it looks for other nodes that were recovered
-from the same cluster. If two of them reach each other, at most one goes on, and the other one halts
+from the same cluster. If two of them reach each other, at most one continues, and the other halts
 and says so.
 
 All options of "lockstepd serve" are accepted.`,
@@ -80,14 +80,14 @@ func recoverFrom(ctx context.Context, s *settings.Settings, file string, accept 
 	have, err := offline.Read(s.Data, quiet)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, epoch.ErrEmpty):
-		return coded(exits.Config, "recover: %s has no data of a cluster: run this on a node that has its disk", s.Data)
+		return coded(exits.Config, "recover: %s contains no cluster data: run this on a node whose disk survived", s.Data)
 	case errors.Is(err, disk.ErrLocked):
-		return fmt.Errorf("recover: %w: a node runs on it; "+
+		return fmt.Errorf("recover: %w: a node is running on it; "+
 			"`lockstep status` says whether a majority is left, and if not, stop this node first", err)
 	case err != nil:
 		return fmt.Errorf("recover: %w", err)
 	case have.Identity.Node != s.Node || have.Identity.Cluster != s.Cluster:
-		return coded(exits.Config, "recover: %s belongs to node %s of cluster %s, but the configuration is of node %s of cluster %s: check both",
+		return coded(exits.Config, "recover: %s belongs to node %s of cluster %s, but the configuration is for node %s of cluster %s: check both",
 			s.Data, have.Identity.Node, have.Identity.Cluster, s.Node, s.Cluster)
 	}
 	others := slices.DeleteFunc(slices.Clone(have.End.Servers), func(m raftwire.Server) bool { return !m.Voter || m.Node == s.Node })
@@ -150,7 +150,7 @@ What to do next:
 func checkRecoveryNeeded(node string, own survivors.Node, others []raftwire.Server, run map[string]survivors.Node) error {
 	for _, m := range others {
 		if run[m.Node].Epoch > own.Epoch {
-			return coded(exits.Config, "recover: %s has begun epoch %d already, and the cluster goes on there: "+
+			return coded(exits.Config, "recover: %s has already begun epoch %d, and the cluster continues there: "+
 				"remove the data directory of %s, and run `lockstep members add %s ADDRESS`",
 				m.Node, run[m.Node].Epoch, node, node)
 		}
@@ -163,7 +163,7 @@ func checkRecoveryNeeded(node string, own survivors.Node, others []raftwire.Serv
 		theirs := run[m.Node]
 		switch {
 		case theirs.Refuses != "":
-			return coded(exits.Config, "recover: %s runs, but does not say what data it has (%s): "+
+			return coded(exits.Config, "recover: %s is running, but did not report its data (%s): "+
 				"stop it, and compare its data with `lockstepd recover` there", m.Node, theirs.Refuses)
 		case cmp.Or(cmp.Compare(theirs.Term, own.Term), cmp.Compare(theirs.Index, own.Index)) > 0:
 			return coded(exits.Config,
@@ -203,9 +203,9 @@ func describeMembers(members []raftwire.Server, run map[string]survivors.Node) s
 		case !m.Voter:
 			what += " (no vote)"
 		case other.Refuses != "":
-			what += " (runs, but refuses to answer: " + other.Refuses + ")"
+			what += " (running, but refuses to answer: " + other.Refuses + ")"
 		case runs:
-			what += " (runs with its data)"
+			what += " (running with its data)"
 		}
 		all = append(all, what)
 	}

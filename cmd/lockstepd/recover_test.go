@@ -38,10 +38,10 @@ func TestRecoveryThatIsNotNeeded(t *testing.T) {
 		"another one has less":         {map[string]survivors.Node{"n2": {Term: 3, Index: 9, Epoch: 1}}, ""},
 		"another one has more":         {map[string]survivors.Node{"n2": {Term: 3, Index: 11, Epoch: 1}}, "run this command there"},
 		"another one has a later term": {map[string]survivors.Node{"n2": {Term: 4, Index: 9, Epoch: 1}}, "run this command there"},
-		"another one refuses":          {map[string]survivors.Node{"n2": {Refuses: "no"}}, "does not say what data it has (no)"},
+		"another one refuses":          {map[string]survivors.Node{"n2": {Refuses: "no"}}, "did not report its data (no)"},
 		"a majority refuses":           {map[string]survivors.Node{"n2": {Refuses: "no"}, "n3": {Refuses: "no"}}, "nothing is lost"},
 		"another one has recovered": {
-			map[string]survivors.Node{"n2": {Term: 3, Index: 9, Epoch: 1700000000}}, "n2 has begun epoch 1700000000 already",
+			map[string]survivors.Node{"n2": {Term: 3, Index: 9, Epoch: 1700000000}}, "n2 has already begun epoch 1700000000",
 		},
 		"a majority runs": {
 			map[string]survivors.Node{"n2": {Term: 3, Index: 9, Epoch: 1}, "n3": {Term: 3, Index: 9, Epoch: 1}}, "nothing is lost",

@@ -17,7 +17,7 @@ import (
 	"lockstep/transport/tcp"
 )
 
-// redisPort has what a node needs to serve clients of Redis.
+// redisPort holds what a node needs to serve Redis clients.
 type redisPort struct {
 	settings.Redis
 	listener net.Listener
@@ -54,7 +54,7 @@ func (p redisPort) run(ctx context.Context, node *nodes.Node, logger *slog.Logge
 func redisRefusal(why error) string {
 	remedy := "an operator can add it to redis.from"
 	if errors.Is(why, tcp.ErrPlain) {
-		remedy = "use rediss:// or redis-cli --tls, or let an operator set redis.plain"
+		remedy = "use rediss:// or redis-cli --tls, or ask an operator to set redis.plain"
 	}
 	return "-ERR " + why.Error() + ": " + remedy + " (docs/redis.md of Lockstep)\r\n"
 }

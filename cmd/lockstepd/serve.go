@@ -45,7 +45,7 @@ flag. Flags override the file. Relative paths in the file are relative to its di
 	}
 	cmd.Flags().StringVar(&file, "config", "", "configuration file in YAML")
 	cmd.Flags().BoolVar(&checkOnly, "check", false,
-		"check and print the configuration, then exit; for root, as the service lockstepd or the owner of the data would use it")
+		"check and print the configuration, then exit; as root, check it as the lockstepd service or the data's owner")
 	cmd.Flags().AddFlagSet(loaded.Flags)
 	return cmd
 }

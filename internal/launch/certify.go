@@ -60,7 +60,7 @@ func (l Layout) certify(p *Plan) error {
 	return nil
 }
 
-// Credentials returns those of the cluster's clients.
+// Credentials returns the credentials of the cluster's clients.
 func (l Layout) Credentials() (*certs.Credentials, error) {
 	var files [3][]byte
 	for i, name := range []string{pki.CAFile, pki.ClientFile, pki.ClientKeyFile} {

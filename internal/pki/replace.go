@@ -16,14 +16,14 @@ import (
 
 // The directory of the authorities has the certificates of all of them in CAFile, oldest first. The
 // authority that issues certificates has its key in CAKeyFile, and every other one in a file with its ID.
-// Each function below writes the files in an order that allows to repeat it after an interruption.
+// Each function below writes the files in an order that makes it safe to repeat after an interruption.
 
 const otherKeys = "ca-key-*.pem"
 
 // ErrAuthority is returned for an authority that does not exist or cannot be dropped.
 var ErrAuthority = errors.New("certificate authority")
 
-// State is what an authority is for.
+// State is the role of an authority.
 type State string
 
 // The states of an authority, in their order.
@@ -67,7 +67,7 @@ func list(a *certs.Authority) []Listed {
 	return all
 }
 
-// Add creates the next authority of the same cluster in dir. It does nothing if there are two already. The
+// Add creates the next authority of the same cluster in dir. It does nothing if there are already two. The
 // new authority issues no certificates before Use.
 func Add(dir string, validity certs.Validity) (added bool, err error) {
 	a, err := Authority(dir)

@@ -17,7 +17,7 @@ func options(s *Settings) *pflag.FlagSet {
 	f.StringVar(&s.Listen, "listen", s.Listen, "address for nodes and clients, with the same port for UDP and TCP")
 	f.StringVar(&s.Advertise, "advertise", s.Advertise, "address at which others reach this node; empty: same as listen")
 	f.StringVar((*string)(&s.Transport), "transport", string(s.Transport),
-		"how this node connects to other nodes: quic, tcp, or auto for QUIC where UDP passes; it always accepts both")
+		"how this node connects to other nodes: quic, tcp, or auto for QUIC unless UDP is blocked; it always accepts both")
 	f.StringVar(&s.Data, "data", s.Data, "directory for the log, the snapshots and the node's identity")
 	f.Var((*members)(&s.Members), "members", "nodes and addresses of a new cluster, identical on all nodes; "+
 		"used only while the data directory is empty; leave it empty to join an existing cluster")
@@ -29,12 +29,12 @@ func options(s *Settings) *pflag.FlagSet {
 	f.Var((*principals)(&s.HTTP.Origins), "http-origins",
 		"web pages that may use the HTTP API from a browser, such as https://tools.example.com; empty: none")
 	f.StringVar(&s.Redis.Listen, "redis-listen", s.Redis.Listen,
-		"TCP address for lock clients of Redis; uses TLS with the node's certificate; empty: disabled")
+		"TCP address for Redis lock clients; uses TLS with the node's certificate; empty: disabled")
 	f.VarPF((*boolean)(&s.Redis.Plain), "redis-plain", "", "also accept clients without TLS on the Redis port").NoOptDefVal = "true"
 	f.StringVar(&s.Redis.Anonymous, "redis-anonymous", s.Redis.Anonymous,
 		"principal of Redis clients without password or certificate; needs a loopback address or redis.from; empty: they must log in")
 	f.Var((*networks)(&s.Redis.From), "redis-from", "networks that may connect to the Redis port, such as 10.0.0.0/8; empty: all")
-	f.Var((*count)(&s.Redis.Databases), "redis-databases", "number of databases among which Redis clients can choose with SELECT")
+	f.Var((*count)(&s.Redis.Databases), "redis-databases", "number of databases that Redis clients can SELECT")
 	f.StringVar(&s.Admin.Listen, "admin-listen", s.Admin.Listen,
 		"TCP address of the admin HTTP server for probes and metrics; uses TLS unless it is a loopback address; empty: disabled")
 	f.StringVar(&s.Admin.Certificate, "admin-certificate", s.Admin.Certificate,
@@ -53,7 +53,7 @@ func options(s *Settings) *pflag.FlagSet {
 	f.StringVar(&s.Audit.Directory, "audit-directory", s.Audit.Directory,
 		"directory for the audit log, which lockstep history reads; empty: audit in the data directory")
 	f.Var(&s.Audit.Size, "audit-size",
-		"disk space for the audit log; when it is full, whoever wrote most loses the oldest records; 0B: no audit log")
+		"disk space for the audit log; when it is full, the heaviest writer loses its oldest records; 0B: no audit log")
 	f.Var((*duration)(&s.Audit.Keep), "audit-keep", "how long to keep the audit log, if it has enough space")
 	f.Var((*duration)(&s.Raft.HeartbeatTimeout), "raft-heartbeat-timeout",
 		"time without contact to a leader after which a follower starts an election")

@@ -36,8 +36,8 @@ func (c *checker) redis() {
 		return
 	}
 	c.address("redis.listen", r.Listen)
-	c.check("redis.listen", !samePort(r.Listen, l.Listen), "has the port of listen: choose another one, such as 6379")
-	c.check("redis.listen", !samePort(r.Listen, l.Admin.Listen), "has the port of admin.listen: choose another one, such as 6379")
+	c.check("redis.listen", !samePort(r.Listen, l.Listen), "uses the same port as listen: choose another one, such as 6379")
+	c.check("redis.listen", !samePort(r.Listen, l.Admin.Listen), "uses the same port as admin.listen: choose another one, such as 6379")
 	c.check("redis.databases", r.Databases >= 1 && r.Databases <= MaxDatabases, "%d is not within 1 to %d", r.Databases, MaxDatabases)
 	if r.Anonymous == "" {
 		return
@@ -45,9 +45,9 @@ func (c *checker) redis() {
 	c.verdict("redis.anonymous", certs.CheckPrincipal(r.Anonymous))
 	// Whoever writes "anonymous: false" must not get an open port.
 	c.check("redis.anonymous", !switchWord.MatchString(r.Anonymous),
-		"is not a switch: name a principal, such as redis, or leave it out so that clients must log in")
+		"is not a Boolean option: name a principal, such as redis, or leave it out so that clients must log in")
 	c.check("redis.anonymous", loopback(r.Listen) || len(r.From) > 0,
-		"everybody who reaches %s would be %q: list the networks that may connect in redis.from, "+
+		"anyone who reaches %s would act as %q: list the networks that may connect in redis.from, "+
 			"or leave it out and use `lockstep passwords issue`", r.Listen, r.Anonymous)
 }
 

@@ -142,14 +142,14 @@ func TestValidate(t *testing.T) {
 		{"negative timeout", "heartbeat-timeout: 1s", "heartbeat-timeout: -1s", "is not within 50ms to 1m0s"},
 		{"absurd timeout", "heartbeat-timeout: 1s", "heartbeat-timeout: 9999h", "is not within 50ms to 1m0s"},
 		{"no key", "  key: /etc/lockstep/node-key.pem\n", "", "tls.key: is missing"},
-		{"Redis on the node's port", "log:", "redis: {listen: ':7411'}\nlog:", "redis.listen: has the port of listen"},
+		{"Redis on the node's port", "log:", "redis: {listen: ':7411'}\nlog:", "redis.listen: uses the same port as listen"},
 		{"Redis for everybody", "log:", "redis: {listen: ':6379', anonymous: app}\nlog:", "may connect in redis.from"},
 		{"Redis as a node", "log:", "redis: {listen: 'localhost:6379', anonymous: node/n1}\nlog:", "are the nodes'"},
-		{"anonymous as a switch", "log:", "redis: {listen: 'localhost:6379', anonymous: false}\nlog:", "is not a switch"},
+		{"anonymous as a switch", "log:", "redis: {listen: 'localhost:6379', anonymous: false}\nlog:", "is not a Boolean option"},
 		{"no databases", "log:", "redis: {listen: ':6379', databases: 0}\nlog:", "redis.databases: 0 is not within"},
 		{"admin key without certificate", "log:", "admin:\n  key: k.pem\nlog:", "admin.certificate: is missing, but admin.key is set"},
 		{"admin certificate without key", "log:", "admin:\n  certificate: c.pem\nlog:", "admin.key: is missing, but admin.certificate is set"},
-		{"admin principals without TLS", "log:", "admin:\n  principals: [prometheus]\nlog:", "clients can show certificates only over TLS"},
+		{"admin principals without TLS", "log:", "admin:\n  principals: [prometheus]\nlog:", "clients can present certificates only over TLS"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			require.Contains(t, whole, c.from)

@@ -31,7 +31,7 @@ const (
 	MinBackupEvery = time.Second
 	// MaxStopTimeout bounds a clean shutdown.
 	MaxStopTimeout = 5 * time.Minute
-	// MinAudit is the least space with which the audit log is of use.
+	// MinAudit is the smallest useful size of the audit log.
 	MinAudit Bytes = 1 << 20
 )
 
@@ -78,7 +78,7 @@ func (l *Loaded) Validate() error {
 	c.check("disk.segment-size", l.Disk.SegmentSize >= 64<<10 && l.Disk.SegmentSize <= 1<<30,
 		"%v is not within 64KiB to 1GiB", &l.Disk.SegmentSize)
 	c.check("audit.size", l.Audit.Size == 0 || l.Audit.Size >= MinAudit,
-		"%v is too little: want at least %v, or 0B for no audit log", &l.Audit.Size, new(MinAudit))
+		"%v is too small: want at least %v, or 0B for no audit log", &l.Audit.Size, new(MinAudit))
 	c.check("audit.keep", l.Audit.Keep >= time.Hour, "%v is shorter than 1h; to have no audit log, set audit.size to 0B", l.Audit.Keep)
 	c.check("backup.every", l.Backup.Every >= MinBackupEvery, "%v is below %v", l.Backup.Every, MinBackupEvery)
 	c.check("backup.keep", l.Backup.Keep >= 1, "%d is below 1", l.Backup.Keep)
@@ -139,11 +139,11 @@ func (c *checker) addresses() {
 		"%q is not reachable from other machines: set the address at which others reach this node", l.AdvertiseAddress())
 	if l.Admin.Listen != "" {
 		c.address("admin.listen", l.Admin.Listen)
-		c.check("admin.listen", !samePort(l.Listen, l.Admin.Listen), "has the port of listen, which takes it for TCP, too: choose another one")
+		c.check("admin.listen", !samePort(l.Listen, l.Admin.Listen), "uses the same TCP port as listen: choose another one")
 		c.check("admin.certificate", l.Admin.Certificate != "" || l.Admin.Key == "", "is missing, but admin.key is set")
 		c.check("admin.key", l.Admin.Key != "" || l.Admin.Certificate == "", "is missing, but admin.certificate is set")
 		c.check("admin.principals", len(l.Admin.Principals) == 0 || l.Admin.TLS(),
-			"clients can show certificates only over TLS, which a loopback address uses only with admin.certificate: use admin.token")
+			"clients can present certificates only over TLS, which a loopback address uses only with admin.certificate: use admin.token")
 	}
 	// If the data directory belongs to a node, its members do not count: they may have moved since. If the cluster has not
 	// been formed yet, the node checks them again.

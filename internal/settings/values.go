@@ -47,7 +47,7 @@ type count uint64
 func (v *count) Set(s string) error {
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil {
-		return fmt.Errorf("%q is not a whole number of at least 0", s)
+		return fmt.Errorf("%q is not a non-negative integer", s)
 	}
 	*v = count(n)
 	return nil

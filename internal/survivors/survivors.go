@@ -21,11 +21,11 @@ import (
 // timeout bounds how long Find waits for answers.
 const timeout = 5 * time.Second
 
-// Node is what is known of a node that runs with data of the cluster.
+// Node describes a running node that has the cluster's data.
 type Node struct {
-	// Term and Index are those of the last entry of its log. Both are 0 if the node does not say.
+	// Term and Index identify its last log entry. Both are 0 if the node does not say.
 	Term, Index, Epoch uint64
-	// Refuses is why the node does not say what it has, or "".
+	// Refuses is the reason why the node refused to answer, or "".
 	Refuses string
 }
 

@@ -34,7 +34,7 @@ tls:
 #  listen: 0.0.0.0:7421
 #  token: /etc/lockstep/admin-token
 
-# A port for lock clients of Redis, with TLS. They log in with a password of `lockstep passwords issue`.
+# A port for Redis lock clients, with TLS. They log in with a password of `lockstep passwords issue`.
 # `plain: true` also admits clients without TLS, whose passwords cross the network unencrypted.
 #redis:
 #  listen: 0.0.0.0:6379

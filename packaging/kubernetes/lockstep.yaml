@@ -22,7 +22,7 @@ data:
     cluster: orders
     listen: ":7411"
     data: /var/lib/lockstep
-    # On a volume of its own, so that the loss of one volume is not that of both.
+    # On a volume of its own, so that losing one volume does not lose both data and backups.
     backup:
       directory: /var/backups/lockstep
     # Prometheus shows the certificate of this client.
@@ -81,7 +81,7 @@ metadata:
   namespace: lockstep
 spec:
   serviceName: lockstep
-  # More replicas are no members yet: see `lockstep members add`.
+  # Additional replicas do not join by themselves: see `lockstep members add`.
   replicas: 3
   # A new cluster forms when all of its nodes run.
   podManagementPolicy: Parallel
@@ -161,7 +161,7 @@ spec:
             requests:
               cpu: 500m
               memory: 512Mi
-            # A node needs as much if its clients use everything that they may.
+            # A node needs this much if its clients exhaust all limits.
             limits:
               memory: 16Gi
           securityContext:

@@ -26,7 +26,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: registry.example.org/lockstep:v1.0.0 # the same as that of the nodes
+          image: registry.example.org/lockstep:v1.0.0 # the same image as the nodes
           # It keeps the pod running, and its log shows who uses which lock.
           command: [/usr/bin/lockstep, watch, /]
           securityContext:

@@ -27,8 +27,8 @@ spec:
       type: RuntimeDefault
   containers:
     - name: restore
-      image: registry.example.org/lockstep:v1.0.0 # the same as that of the nodes
-      # To go on from the disk of lockstep-0, the command is [/usr/bin/lockstepd, recover]. Write --config instead of
+      image: registry.example.org/lockstep:v1.0.0 # the same image as the nodes
+      # To recover from the disk of lockstep-0, the command is [/usr/bin/lockstepd, recover]. Write --config instead of
       # --node-config, and --accept-loss instead of --members=backup.
       command: [/usr/bin/lockstep, backup, restore, /var/backups/lockstep]
       args:

@@ -10,7 +10,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.instance }} cannot be scraped'
-          description: 'The node does not run, or Prometheus cannot reach or read its admin HTTP server.'
+          description: 'The node is down, or Prometheus cannot reach or read its admin HTTP server.'
           runbook: docs/repair.md#alerts
       - alert: LockstepNoLeader
         expr: |
@@ -30,7 +30,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} cannot serve clients'
-          description: 'The node runs, but knows no leader or does not take part in its cluster.'
+          description: 'The node is running, but knows no leader or does not take part in its cluster.'
           runbook: docs/repair.md#alerts
       - alert: LockstepLeaderChanges
         expr: sum by (job) (increase(lockstep_leaderships_total[15m])) > 3
@@ -56,7 +56,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} is {{ $value | printf "%.0f" }} log entries behind'
-          description: 'The node cannot keep up, or has been away for long. Do not restart another node meanwhile.'
+          description: 'The node cannot keep up, or was down for a long time. Do not restart another node meanwhile.'
           runbook: docs/repair.md#alerts
       - alert: LockstepSlowHeartbeats
         expr: histogram_quantile(0.99, sum by (job, le) (rate(lockstep_heartbeat_duration_seconds_bucket[5m]))) > 0.25
@@ -138,7 +138,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Many requests for locks in {{ $labels.namespace }} time out'
-          description: 'For ten locks that are granted, at least one request gives up. Locks are held too long, or by too many.'
+          description: 'At least one request times out for every ten grants. Locks are held too long, or by too many.'
           runbook: docs/repair.md#alerts
       - alert: LockstepManyWaiters
         expr: max by (job) (lockstep_waiters) > 1000
@@ -154,7 +154,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Clients of {{ $labels.job }} act for locks that they have lost'
+          summary: 'Clients of {{ $labels.job }} use locks that they have lost'
           description: 'Requests of the kind "{{ $labels.command }}" named grants that had ended.'
           runbook: docs/repair.md#alerts
       - alert: LockstepNearLimit
@@ -165,7 +165,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.job }} comes close to a limit'
+          summary: '{{ $labels.job }} is close to a limit'
           description: 'At 100,000 sessions or 2,000,000 locks, the service refuses new ones.'
           runbook: docs/repair.md#alerts
       - alert: LockstepFewFileDescriptors
@@ -183,5 +183,5 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} could not answer a request because of a bug'
-          description: 'The node went on. Its log has the details: please report them.'
+          description: 'The node kept running. Its log has the details: please report them.'
           runbook: docs/repair.md#alerts

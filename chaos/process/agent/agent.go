@@ -29,7 +29,7 @@ const maxOrders = 64
 
 var (
 	// ErrSetUp is returned by Run if the process was not started as an agent.
-	ErrSetUp = errors.New("agent: it is started by a run with real processes, and not by hand")
+	ErrSetUp = errors.New("agent: must be started by a chaos run, not by hand")
 	// errStopped is the context's cause in a process that was told to stop.
 	errStopped = errors.New("agent: told to stop")
 )

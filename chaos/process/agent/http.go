@@ -85,7 +85,7 @@ func (c *caller) call(ctx context.Context, method string, command history.Comman
 func (c *caller) post(ctx context.Context, url string, request object, answer any) error {
 	ctx, cancel := clockwork.WithTimeout(ctx, c.clock, attemptTimeout)
 	defer cancel()
-	body, _ := json.Marshal(request) // it has only texts and numbers
+	body, _ := json.Marshal(request) // it has only strings and numbers
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
 		return err

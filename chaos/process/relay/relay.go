@@ -63,7 +63,7 @@ type flow struct {
 
 // path is what a flow and a stream have in common.
 type path struct {
-	// name is that of the peer.
+	// name is the peer's name.
 	name string
 	// cut is the time until which nothing passes; guarded by relay.mu.
 	cut time.Time

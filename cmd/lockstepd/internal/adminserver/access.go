@@ -95,8 +95,8 @@ var (
 	errNobody = errors.New("not permitted: this node serves only " +
 		"/healthz and /readyz here until admin.token or admin.principals is configured")
 	errUnknown = errors.New("not permitted: send the token of admin.token as `Authorization: Bearer TOKEN`, " +
-		"or show a client certificate of a principal that admin.principals lists")
-	errWrongToken = errors.New("not permitted: this is not the token in the file that admin.token names")
+		"or present a client certificate of a principal that admin.principals lists")
+	errWrongToken = errors.New("not permitted: the token does not match admin.token")
 )
 
 // check returns why a request is refused, or nil.
@@ -119,7 +119,7 @@ func (a Access) check(r *http.Request) error {
 	}
 	token, err := readToken(a.Token)
 	if err != nil {
-		return errors.New("not permitted: this node cannot use the file that admin.token names; `lockstepd serve --check` says why")
+		return errors.New("not permitted: this node's admin.token file is unusable; `lockstepd serve --check` says why")
 	}
 	want, got := sha256.Sum256([]byte(token)), sha256.Sum256([]byte(strings.TrimSpace(sent)))
 	if subtle.ConstantTimeCompare(want[:], got[:]) != 1 {

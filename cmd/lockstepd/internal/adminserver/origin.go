@@ -12,10 +12,10 @@ import (
 	"lockstep/engine/rights"
 )
 
-var errOtherSite = errors.New("refused: a web page of another site has caused this request; " +
-	"enter the address yourself, or use a program that is no browser")
+var errOtherSite = errors.New("refused: this request comes from a web page on another site; " +
+	"enter the address yourself, or use a program other than a browser")
 
-// checkSite returns why a request is refused that a browser sends for the page of another site, or nil. Such pages
+// checkSite returns an error for a cross-site request from a browser. Such pages
 // reach the servers of everybody who looks at them, also those on loopback.
 func checkSite(r *http.Request) error {
 	if r.Header.Get("Sec-Fetch-Site") == "cross-site" {
@@ -29,7 +29,7 @@ func checkSite(r *http.Request) error {
 	return nil
 }
 
-// checkHost returns why a request is refused that asks for a name which is not the server's, or nil. To a browser, a page
+// checkHost rejects requests for unknown host names, to prevent DNS rebinding. To a browser, a page
 // belongs to the same site as everything at the page's name. The owner of a name can let it point to this machine after
 // the page has been loaded, and could then read all answers. With TLS, browsers find that the certificate has another name.
 func (a Access) checkHost(r *http.Request) error {
@@ -44,6 +44,6 @@ func (a Access) checkHost(r *http.Request) error {
 	if known {
 		return nil
 	}
-	return fmt.Errorf("refused: %q is not known as a name of this server; "+
+	return fmt.Errorf("refused: %q is not a known name of this server; "+
 		"use an IP address or localhost, or add the name to admin.hosts", host)
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Bounds of the server. They hold for all clients together, because nobody needs to be known to connect.
+// Bounds of the server. All clients share them, because connecting needs no authentication.
 const (
 	// MaxConnections is the number of open connections. A new connection beyond it closes the oldest
 	// one, so that probes get through even if somebody else takes all connections.

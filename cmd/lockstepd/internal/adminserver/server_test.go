@@ -126,7 +126,7 @@ func TestAccess(t *testing.T) {
 		"probe":                              {both, "/healthz", "", "", 200, "secret"},
 		"nothing shown":                      {both, "/metrics", "", "", 401, "send the token"},
 		"token":                              {both, "/metrics", token, "", 200, "secret"},
-		"wrong token":                        {both, "/metrics", token + "0", "", 401, "this is not the token"},
+		"wrong token":                        {both, "/metrics", token + "0", "", 401, "the token does not match"},
 		"empty token":                        {both, "/metrics", " ", "", 401, "not permitted"},
 		"certificate":                        {both, "/metrics", "", "prometheus", 200, "secret"},
 		"certificate that matches a pattern": {Access{Principals: []string{"prom*"}}, "/metrics", "", "prometheus", 200, "secret"},

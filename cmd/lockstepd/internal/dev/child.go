@@ -15,7 +15,7 @@ import (
 
 const (
 	// minBackoff and maxBackoff bound the pause before a child is restarted. The pause doubles at
-	// each restart, and is reset after the child has run for calm.
+	// each restart, and is reset after the child has run for backoffReset.
 	minBackoff = 250 * time.Millisecond
 	maxBackoff = 10 * time.Second
 	// backoffReset is how long a child must have run for the pause to be reset.
@@ -47,7 +47,7 @@ func (c *child) supervise(ctx context.Context) error {
 		exit, err := c.runOnce(ctx)
 		if ctx.Err() != nil {
 			c.ended(exit)
-			return nil //nolint:nilerr // its end was asked for
+			return nil //nolint:nilerr // it was told to stop
 		}
 		if err != nil {
 			return err
@@ -83,7 +83,7 @@ func (c *child) runOnce(ctx context.Context) (exits.Code, error) {
 	c.mu.Lock()
 	if ctx.Err() != nil {
 		c.mu.Unlock()
-		return exits.OK, nil //nolint:nilerr // its end was asked for
+		return exits.OK, nil //nolint:nilerr // it was told to stop
 	}
 	process, err := procgroup.Run(procgroup.Program{Path: c.path, Args: c.args, Line: c.output.line})
 	c.process = process

@@ -205,7 +205,7 @@ func TestGivesUpWhereRestartingDoesNotHelp(t *testing.T) {
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "n1"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "n1", "orders"), fmt.Append(nil, int(exits.DiskFull)), 0o600))
 	w := start(t, Config{Data: dir, Nodes: 2, Ports: launch.DefaultPorts()})
-	w.eventually(t, "n1 halted because its disk is full: make room")
+	w.eventually(t, "n1 halted because its disk is full: free some space")
 	w.eventually(t, "1 of 2 nodes are left")
 	assert.Equal(t, 1, strings.Count(w.out.String(), "serves n1"))
 	layout := launch.Layout{Root: dir}

@@ -74,7 +74,7 @@ func proxy(plan *launch.Plan, cfg *tls.Config) http.Handler {
 		},
 		ErrorLog: log.New(io.Discard, "", 0),
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-			refuse(w, r, connect.CodeUnavailable, "unknown_outcome", fmt.Errorf("no node has answered: repeat the request (%w)", err))
+			refuse(w, r, connect.CodeUnavailable, "unknown_outcome", fmt.Errorf("no node answered: retry the request (%w)", err))
 		},
 	}
 }
@@ -84,7 +84,7 @@ func local(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if host := (&url.URL{Host: r.Host}).Hostname(); host != "127.0.0.1" && host != "localhost" {
 			refuse(w, r, connect.CodePermissionDenied, "not_permitted",
-				errors.New("this port serves only the hosts 127.0.0.1 and localhost: others use the port of a node, with TLS"))
+				errors.New("this port serves only the hosts 127.0.0.1 and localhost: for other hosts, use a node's TLS port"))
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -41,17 +41,17 @@ func (c Code) Meaning() string {
 	case Failure:
 		return "failed"
 	case Usage:
-		return "was started with wrong flags"
+		return "was started with invalid flags"
 	case Halted:
 		return "halted to protect its guarantees"
 	case DiskFull:
-		return "halted because its disk is full: make room, then start the cluster again; no acknowledged data is lost"
+		return "halted because its disk is full: free some space, then start the cluster again; no acknowledged data is lost"
 	case Disk:
-		return "halted because its disk failed or is damaged: see its last lines, and docs/repair.md"
+		return "halted because its disk failed or is damaged: see its last log lines, and docs/repair.md"
 	case Busy:
 		return "found its port or its data directory in use, or its address missing"
 	case Config:
-		return "refused its configuration: see its last lines"
+		return "refused its configuration: see its last log lines"
 	}
 	if c > 128 {
 		return fmt.Sprintf("was ended by signal %d", int(c)-128)

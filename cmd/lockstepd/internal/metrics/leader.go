@@ -49,7 +49,7 @@ func newLed(m *Metrics) leaderMetrics {
 			engine.EventLeadershipBegan: m.counter("lockstep_leaderships_total", "times that this node became leader").WithLabelValues(),
 			engine.EventSessionOpened:   m.counter("lockstep_sessions_opened_total", "sessions that were opened").WithLabelValues(),
 			engine.EventSessionJeopardy: m.counter("lockstep_sessions_jeopardy_total",
-				"times that a session came into jeopardy, because the leader missed its heartbeats").WithLabelValues(),
+				"times that a session entered jeopardy, because the leader missed its heartbeats").WithLabelValues(),
 			engine.EventSessionExpired: sessions.WithLabelValues("expired"),
 			engine.EventSessionEnded:   sessions.WithLabelValues("ended"),
 		},

@@ -60,7 +60,7 @@ func New() *Metrics {
 	m := &Metrics{registry: prometheus.NewRegistry()}
 	m.led = newLed(m)
 	m.heartbeats = m.histogram("lockstep_heartbeat_duration_seconds",
-		"time in which the leader acknowledged a heartbeat", fast).WithLabelValues()
+		"time the leader took to acknowledge a heartbeat", fast).WithLabelValues()
 	m.expiries = m.histogram("lockstep_expiry_lag_seconds",
 		"how late the leader noticed that a session's deadline had passed", fast).WithLabelValues()
 	m.logWrites = m.histogram("lockstep_log_write_duration_seconds",

@@ -46,7 +46,7 @@ func (r *reading) report(metric func(name string, kind Kind, help string, labels
 	counter("lockstep_failed_validations_total", "times that a client asked the leader whether its grant still exists, and it did not",
 		float64(s.FailedValidations))
 	counter("lockstep_audit_lost_total",
-		"records that the audit log of this node lacks, because they came too fast or the disk did not take them", float64(s.AuditLost))
+		"audit records that this node dropped, because they arrived too fast or could not be written", float64(s.AuditLost))
 	gauge("lockstep_watches", "open watches on this node", float64(s.Watches.Watches))
 	counter("lockstep_watches_dropped_total", "watches that this node ended because their clients read too slowly", float64(s.Watches.TooSlow))
 	counter("lockstep_log_written_bytes_total", "bytes of entries written to the log on disk", float64(s.Raft.LogBytes))
@@ -73,7 +73,7 @@ func (r *reading) report(metric func(name string, kind Kind, help string, labels
 		refused(float64(n), strings.ToLower(strings.TrimPrefix(code.String(), "CODE_")))
 	}
 	used := metric("lockstep_client_usage", Gauge, "what clients use at this node, as a number or in bytes; see [limits](#limits)", "kind")
-	limited := metric("lockstep_client_limited_total", Counter, "times that a client wanted more than its principal's share", "kind")
+	limited := metric("lockstep_client_limited_total", Counter, "times that a client exceeded its principal's share", "kind")
 	for kind, usage := range s.Peers.Used {
 		used(float64(usage.Used), kind.Label())
 		limited(float64(usage.Refused), kind.Label())
