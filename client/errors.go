@@ -250,7 +250,7 @@ func invalid(op, format string, args ...any) error {
 // errReleased is the cause of a grant's context after its release.
 var errReleased = &Error{Err: ErrLost, Reason: ReasonReleased}
 
-// CompactedError tells a watch that it has missed events permanently, and carries the state to
+// CompactedError tells a watch that it has permanently missed events, and carries the state to
 // continue from. The watch continues with the events after Position.
 type CompactedError struct {
 	// Oldest is the oldest position that the watch could have resumed after.

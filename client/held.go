@@ -23,7 +23,7 @@ type held struct {
 	// until the client knows the remaining time.
 	capped, holdKnown bool
 	hold              validity.Span
-	// endCause is why the grant is invalid permanently in this process, nil while it is not.
+	// endCause is why the grant is permanently invalid in this process, nil while it is not.
 	endCause error
 	// revocation is the number of the revocation that is being answered, 0 if there is none.
 	revocation uint64

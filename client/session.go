@@ -307,7 +307,7 @@ func (s *Session) closedLocked(op, path string) error {
 	return nil
 }
 
-// over ends the session for this client, permanently.
+// over ends the session for this client.
 func (s *Session) over(why *Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -180,7 +180,7 @@ const (
 	StateAlive State = 1
 	// StateJeopardy: the session is not valid, but everything may still be recovered.
 	StateJeopardy State = 2
-	// StateExpired: the session is over for this client permanently.
+	// StateExpired: the session has ended for this client, and cannot be recovered.
 	StateExpired State = 3
 )
 

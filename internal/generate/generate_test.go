@@ -16,7 +16,7 @@ const root = "../.."
 func TestGeneratedFilesAreFresh(t *testing.T) {
 	files, err := generate(root)
 	require.NoError(t, err)
-	require.Len(t, files, 6)
+	require.Len(t, files, 7)
 	for path, want := range files {
 		got, err := os.ReadFile(filepath.Join(root, path))
 		require.NoError(t, err)
@@ -39,11 +39,13 @@ func TestFieldWithTwoTypesIsRefused(t *testing.T) {
 }
 
 func TestMistakesAreRefused(t *testing.T) {
-	dirs := []string{"api/lockstep/v1", "client", "engine", "engine/mode", "engine/logtime", "engine/queue", "engine/rights", "nodes/wire"}
+	dirs := []string{
+		"api/lockstep/v1", "client", "client/admin", "engine", "engine/mode", "engine/logtime", "engine/queue", "engine/rights", "nodes/wire",
+	}
 	for name, c := range map[string]struct{ file, old, new, want string }{
-		"field without a source":    {"client/info.go", "Member struct {", "Member struct {\nZone string", "nothing for the field Zone"},
-		"exception without a field": {"client/convert.go", "Leader=Leading", "Chief=Leading", "has no field Chief"},
-		"malformed copy":            {"client/convert.go", "Leader=Leading", "Leader", "is not name(From) To"},
+		"field without a source":    {"client/info.go", "Member struct {", "Member struct {\nZone string", "no source for the field Zone"},
+		"exception without a field": {"client/admin/convert.go", "Leader=Leading", "Chief=Leading", "has no field Chief"},
+		"malformed copy":            {"client/admin/convert.go", "Leader=Leading", "Leader", "is not name(From) To"},
 		"two copiers":               {"client/convert.go", "func later(", "func other(*lockstepv1.Position) Position\nfunc later(", "name one"},
 		"command without a method":  {"engine/release.go", "c *Release", "c Release", "signature *session *Release Result"},
 		"field without an encoding": {"engine/command.go", "Target uint64", "Target float64", "no method for Cancel.Target"},
