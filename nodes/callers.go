@@ -20,7 +20,7 @@ import (
 // if the node cannot know. It never contains the password or a wrong user.
 func (n *Node) Authenticate(ctx context.Context, user, password, address string) (transport.Peer, error) {
 	if n.Healthy() != nil {
-		stopping := &lockstepv1.Problem{Code: lockstepv1.Code_CODE_STOPPING, Detail: "this node does not run: use another one"}
+		stopping := &lockstepv1.Problem{Code: lockstepv1.Code_CODE_STOPPING, Detail: "this node is not running: use another one"}
 		return transport.Peer{}, &serve.ProblemError{Problem: stopping}
 	}
 	return n.server.Authenticate(ctx, user, password, address)

@@ -86,7 +86,7 @@ func (c Config) Validate() error {
 	refuse(len(c.Node) > engine.MaxNodeBytes, "Node has %d bytes, more than %d", len(c.Node), engine.MaxNodeBytes)
 	refuse(c.StopTimeout <= 0, "StopTimeout %v is not positive", c.StopTimeout)
 	if address, member := c.Members[c.Node]; len(c.Members) > 0 {
-		refuse(!member, "Members do not have this node, %q", c.Node)
+		refuse(!member, "Members does not include this node, %q", c.Node)
 		refuse(member && address != c.Address, "Members say that %q is at %q, Address says %q", c.Node, address, c.Address)
 	}
 	for _, node := range slices.Sorted(maps.Keys(c.Members)) {

@@ -9,7 +9,7 @@ import (
 var (
 	// ErrAborted, as the cause that ends Run's context, stops the node as if it had been killed: it
 	// neither transfers leadership nor waits for anything.
-	ErrAborted = errors.New("nodes: stopped at once")
+	ErrAborted = errors.New("nodes: aborted")
 	// ErrNoLeader is returned by Ready while no leader is known.
 	ErrNoLeader = errors.New("nodes: no leader is known")
 	// ErrStopping is returned by Ready and Healthy when the node does not run yet, is stopping or
@@ -22,7 +22,7 @@ var (
 	// The following errors are guard rails of membership changes. The request changed nothing.
 
 	// ErrMember means that the node or the address is already in the cluster.
-	ErrMember = errors.New("nodes: this is a member already")
+	ErrMember = errors.New("nodes: already a member")
 	// ErrNoMember means that the node is not in the cluster.
 	ErrNoMember = errors.New("nodes: no such member")
 	// ErrNoVote means that the request is only for voters.
@@ -34,9 +34,9 @@ var (
 	// ErrChanging means that another change has to end first.
 	ErrChanging = errors.New("nodes: the members change one at a time")
 	// ErrDuplicateNode means that two processes of the node run.
-	ErrDuplicateNode = errors.New("nodes: this node runs twice")
+	ErrDuplicateNode = errors.New("nodes: this node is running twice")
 	// ErrUnresponsive means that the node which is to lead does not answer.
 	ErrUnresponsive = errors.New("nodes: this node does not answer")
 	// ErrTransferFailed means that the leadership could not be transferred.
-	ErrTransferFailed = errors.New("nodes: the leadership stays where it is")
+	ErrTransferFailed = errors.New("nodes: the leadership transfer failed")
 )

@@ -47,7 +47,7 @@ func TestNewNodesThatNameAMemberOfARunningCluster(t *testing.T) {
 				settle(c, 5*time.Second)
 				holdsStill(t, g, "/held", token)
 				for _, name := range foreign {
-					require.ErrorContains(t, c.Node(name).Ready(), "no member of cluster", name)
+					require.ErrorContains(t, c.Node(name).Ready(), "which is already running", name)
 					assert.Empty(t, c.Node(name).Status().GetClusterId())
 				}
 				assert.Equal(t, id, c.Node("n1").Status().GetClusterId())
@@ -65,8 +65,8 @@ func TestNodeWhoseListLeavesOutTheClusterFormsNoOther(t *testing.T) {
 	}{
 		"wiped, alone":          {[]string{"n3"}, "members replace n3"},
 		"wiped, with new nodes": {[]string{"n3", "n4", "n5"}, "members replace n3"},
-		"at another's address":  {[]string{"n6", "n4", "n5"}, "no member of cluster"},
-		"there alone":           {[]string{"n6"}, "no member of cluster"},
+		"at another's address":  {[]string{"n6", "n4", "n5"}, "which is already running"},
+		"there alone":           {[]string{"n6"}, "which is already running"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			listens := func(cfg *nodes.Config) { cfg.FormAfter = nodes.DefaultConfig().FormAfter }
@@ -261,7 +261,7 @@ func TestNewMemberRefusesASecondProcessOnACopyOfADisk(t *testing.T) {
 		c.Await("the new member hears of the others", func() bool { return len(c.Node("n4").Members()) == 4 })
 		c.Restart("elsewhere")
 		settle(c, 5*time.Second)
-		require.ErrorContains(t, c.Node("elsewhere").Ready(), "runs already, at "+c.Address(original))
+		require.ErrorContains(t, c.Node("elsewhere").Ready(), "is already running at "+c.Address(original))
 		require.NoError(t, c.Node(original).Ready(), "the original goes on")
 	})
 }
@@ -295,7 +295,7 @@ func TestCopyOfADiskDoesNotTakeThePlaceOfANodeWhoseConnectionsBreak(t *testing.T
 		}
 		settle(c, 10*time.Second)
 		require.NoError(t, c.Node(original).Ready())
-		require.ErrorContains(t, c.Node("elsewhere").Ready(), "runs already, at "+c.Address(original))
+		require.ErrorContains(t, c.Node("elsewhere").Ready(), "is already running at "+c.Address(original))
 	})
 }
 
@@ -307,7 +307,7 @@ func TestSecondProcessOnACopyOfADiskIsRefused(t *testing.T) {
 		c.Prepare(nodestest.Extra{Host: "elsewhere", Node: original, Disk: c.Store(original).Clone()})
 		c.Restart("elsewhere")
 		settle(c, 5*time.Second)
-		require.ErrorContains(t, c.Node("elsewhere").Ready(), "runs already, at "+c.Address(original))
+		require.ErrorContains(t, c.Node("elsewhere").Ready(), "is already running at "+c.Address(original))
 		require.NoError(t, c.Node(original).Ready(), "the original goes on")
 		holdsStill(t, g, "/held", token)
 	})
@@ -340,7 +340,7 @@ func TestCopyDoesNotReplaceADiskThatIsNotMounted(t *testing.T) {
 				c.Restart(original)
 				settle(c, 10*time.Second)
 				require.NoError(t, c.Node(original).Ready())
-				require.ErrorContains(t, c.Node("elsewhere").Ready(), "runs already, at "+c.Address(original))
+				require.ErrorContains(t, c.Node("elsewhere").Ready(), "is already running at "+c.Address(original))
 			})
 		})
 	}

@@ -36,7 +36,7 @@ func (n *Node) add(ctx context.Context, node, address string, withVote bool) err
 		case found && withVote == (m.Voter || m.Joining):
 			return nil // it is what was asked for
 		case m.Voter || m.Joining:
-			return fmt.Errorf("%w: %s is no replica, but has a vote or is to get one; to make it a replica, run `lockstep members demote %s`",
+			return fmt.Errorf("%w: %s is a voter, or is about to become one; to make it a replica, run `lockstep members demote %s`",
 				ErrMember, node, node)
 		}
 		if err := replaced(r, node); err != nil {

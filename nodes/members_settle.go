@@ -62,7 +62,7 @@ func (n *Node) settleMembers(raft *raftwire.Raft, committed uint64) {
 		changing, cancel := n.timeout(changeWithin)
 		defer cancel()
 		if err := change(changing); err != nil {
-			n.deps.Logger.Info("a member could not be changed, trying again", "peer", m.Node, "change", what, "error", err)
+			n.deps.Logger.Info("cannot change a member; retrying", "peer", m.Node, "change", what, "error", err)
 			return
 		}
 		n.deps.Logger.Info("changed a member", "peer", m.Node, "change", what)

@@ -82,13 +82,13 @@ func TestMembersThatCannotBeAdded(t *testing.T) {
 		caller := nodestest.NewCaller(t, c.Connect(network, c.Leader()))
 		for name, refused := range map[string]struct{ node, address, why string }{
 			"another address": {
-				"n1", "elsewhere:1", "this is a member already: n1 is at n1:1; to move it, run `lockstep members set-address n1 ADDRESS`",
+				"n1", "elsewhere:1", "already a member: n1 is at n1:1; to move it, run `lockstep members set-address n1 ADDRESS`",
 			},
 			"address of another":   {"n4", "n1:1", "give each node an address of its own"},
 			"mark in the address":  {"n4", "n4:1#", "write host:port, without # and +"},
 			"mark in the address ": {"n4", "n+4:1", "write host:port, without # and +"},
 			"no port":              {"n4", "n4", "write host:port"},
-			"no name":              {"", "n4:1", "is no name of a node"},
+			"no name":              {"", "n4:1", "invalid node name"},
 		} {
 			problem := caller.Must(changeMember(lockstepv1.ChangeMember_CHANGE_ADD, refused.node, refused.address)).GetProblem()
 			assert.Equal(t, lockstepv1.Code_CODE_MEMBERSHIP, problem.GetCode(), name)

@@ -190,7 +190,7 @@ func (n *Node) Ready() error {
 	case leader == n.cfg.Node && n.tracker.Current() == nil:
 		return fmt.Errorf("%w: %s was elected and is becoming leader", ErrNoLeader, n.cfg.Node)
 	case !n.server.CaughtUp():
-		return fmt.Errorf("nodes: %s has been started again and catches up", n.cfg.Node)
+		return fmt.Errorf("nodes: %s has restarted and is catching up", n.cfg.Node)
 	default:
 		return nil
 	}

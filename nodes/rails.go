@@ -31,7 +31,7 @@ func noMember(r *raftwire.Raft, node string) error {
 // may have its address.
 func place(r *raftwire.Raft, node, address, old string) (m raftwire.Server, found bool, err error) {
 	if node == "" || len(node) > engine.MaxNodeBytes {
-		return m, false, fmt.Errorf("nodes: %q is no name of a node: write 1 to %d bytes", node, engine.MaxNodeBytes)
+		return m, false, fmt.Errorf("nodes: invalid node name %q: use 1 to %d bytes", node, engine.MaxNodeBytes)
 	}
 	if err := raftwire.CheckAddress(address); err != nil {
 		return m, false, err

@@ -17,7 +17,7 @@ const (
 // Validate returns an error unless the Name is one of the three, or empty.
 func (n Name) Validate() error {
 	if n != "" && n != Auto && n != QUIC && n != TCP {
-		return fmt.Errorf("%q is no transport: use auto, quic or tcp", string(n))
+		return fmt.Errorf("unknown transport %q: use auto, quic or tcp", string(n))
 	}
 	return nil
 }

@@ -247,12 +247,12 @@ func TestTransport(t *testing.T) {
 		return found.Transport.Value
 	}
 	save(t, system, file+"udp")
-	require.Contains(t, chosen(Request{}), `clusters.a.transport: "udp" is no transport`)
+	require.Contains(t, chosen(Request{}), `clusters.a.transport: unknown transport "udp"`)
 	save(t, system, file+"quic")
 	require.Equal(t, "quic", chosen(Request{}))
 	t.Setenv(EnvTransport, "tcp")
 	require.Equal(t, "tcp", chosen(Request{}))
 	t.Setenv(EnvTransport, "udp")
-	require.Contains(t, chosen(Request{}), `LOCKSTEP_TRANSPORT: "udp" is no transport`)
+	require.Contains(t, chosen(Request{}), `LOCKSTEP_TRANSPORT: unknown transport "udp"`)
 	require.Equal(t, "auto", chosen(Request{Transport: "auto"}))
 }

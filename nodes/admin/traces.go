@@ -31,7 +31,7 @@ func Traces(recorder *tracing.Recorder) http.Handler {
 			var err error
 			after, err = strconv.ParseUint(text, 10, 64)
 			if err != nil {
-				http.Error(w, "after: "+strconv.Quote(text)+" is no log index", http.StatusBadRequest)
+				http.Error(w, "after: "+strconv.Quote(text)+" is not a log index", http.StatusBadRequest)
 				return
 			}
 		}

@@ -181,10 +181,10 @@ func escape(dst, line []byte) []byte {
 func ParseLine(line []byte) (Record, error) {
 	var r Record
 	if err := json.Unmarshal(line, &r); err != nil {
-		return Record{}, fmt.Errorf("audit: no record: %w", err)
+		return Record{}, fmt.Errorf("audit: invalid record: %w", err)
 	}
 	if r.Action == "" || r.Time.IsZero() {
-		return Record{}, fmt.Errorf("audit: no record: it has no action or no time")
+		return Record{}, fmt.Errorf("audit: invalid record: missing action or time")
 	}
 	return r, nil
 }

@@ -22,15 +22,15 @@ func FromRequest(m *lockstepv1.ListHistory) (Query, error) {
 	q.Limit = min(cmp.Or(q.Limit, DefaultPage), MaxPage)
 	if q.Prefix != "/" {
 		if err := engine.CheckPath(q.Prefix); err != nil {
-			return Query{}, fmt.Errorf("the path %q cannot be a lock's: %w", q.Prefix, err)
+			return Query{}, fmt.Errorf("invalid lock path %q: %w", q.Prefix, err)
 		}
 	}
 	if len(m.GetActions()) > maxActions {
-		return Query{}, fmt.Errorf("%d actions are given, and there are not that many", len(m.GetActions()))
+		return Query{}, fmt.Errorf("too many actions: %d", len(m.GetActions()))
 	}
 	for _, name := range m.GetActions() {
 		if !slices.Contains(Actions(), Action(name)) {
-			return Query{}, fmt.Errorf("there is no action %q; there are %v", name, Actions())
+			return Query{}, fmt.Errorf("unknown action %q: use one of %v", name, Actions())
 		}
 		q.Actions = append(q.Actions, Action(name))
 	}

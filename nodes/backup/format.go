@@ -109,7 +109,7 @@ func Read(r io.Reader) (Header, *engine.Engine, error) {
 	h, err := open(r, func(h Header, body io.Reader) error {
 		return raftwire.ReadImage(body, func(index, term uint64, image io.Reader) (err error) {
 			if index != h.Index || term != h.Term {
-				return fmt.Errorf("its parts are of entries %d and %d", h.Index, index)
+				return fmt.Errorf("its header has log index %d, but its state has %d", h.Index, index)
 			}
 			state, err = engine.Restore(image, engine.Config{})
 			return err
@@ -201,7 +201,7 @@ func (s *summed) line() (string, error) {
 	ahead, _ := s.in.Peek(maxLine)
 	end := bytes.IndexByte(ahead, '\n')
 	if end < 0 {
-		return "", errors.New("it ends in its header")
+		return "", errors.New("its header is truncated")
 	}
 	s.sum.Write(ahead[:end+1])
 	text := string(ahead[:end])
@@ -212,7 +212,7 @@ func (s *summed) line() (string, error) {
 func (s *summed) header() (h Header, err error) {
 	if start, _ := s.in.Peek(len(magic)); string(start) != magic {
 		if len(start) > 0 && strings.HasPrefix(magic, string(start)) {
-			return h, errors.New("it ends in its first line")
+			return h, errors.New("its first line is truncated")
 		}
 		return h, ErrForeign
 	}

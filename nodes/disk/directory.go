@@ -87,7 +87,7 @@ func checkSpace(cfg Config) error {
 		return fmt.Errorf("disk: free space of %s: %w", cfg.Directory, err)
 	}
 	if have < cfg.MinFree {
-		return fmt.Errorf("%w: %s has %d MiB, at least %d MiB are needed: make room or lower the limit",
+		return fmt.Errorf("%w: %s has %d MiB, at least %d MiB are needed: free some space or lower the limit",
 			ErrNoSpace, cfg.Directory, have>>20, cfg.MinFree>>20)
 	}
 	return nil

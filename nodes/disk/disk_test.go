@@ -150,7 +150,7 @@ func TestReadIdentity(t *testing.T) {
 func TestTooLittleSpaceIsRefused(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.MinFree = 1 << 62
-	cannotOpen(t, cfg, ErrNoSpace, cfg.Directory, "make room")
+	cannotOpen(t, cfg, ErrNoSpace, cfg.Directory, "free some space")
 }
 
 func TestConfigIsChecked(t *testing.T) {

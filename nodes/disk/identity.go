@@ -80,7 +80,7 @@ func claim(directory string, want Identity) (Identity, error) {
 	}
 	want.Epoch = cmp.Or(want.Epoch, have.Epoch)
 	if have != want {
-		return Identity{}, fmt.Errorf("%w: %s is of cluster %q, node %q, epoch %d, not of cluster %q, node %q, epoch %d: "+
+		return Identity{}, fmt.Errorf("%w: %s belongs to cluster %q, node %q, epoch %d, not to cluster %q, node %q, epoch %d: "+
 			"check the data directory and the configuration", ErrForeign, directory,
 			have.Cluster, have.Node, have.Epoch, want.Cluster, want.Node, want.Epoch)
 	}
@@ -90,7 +90,7 @@ func claim(directory string, want Identity) (Identity, error) {
 // found writes the identity of a new directory.
 func found(directory string, identity Identity) (Identity, error) {
 	if begun(directory) { // an empty node could form a new cluster, with old tokens
-		return Identity{}, fmt.Errorf("%w: a restore or recovery of %s runs, or was interrupted: run the same command again; "+
+		return Identity{}, fmt.Errorf("%w: a restore or recovery of %s is running, or was interrupted: run the same command again; "+
 			"to start with an empty disk instead, remove the directory",
 			ErrDamaged, directory)
 	}

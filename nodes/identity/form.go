@@ -50,7 +50,7 @@ func (k *Keeper) form() *lockstepv1.Problem {
 			k.cfg.Node, strings.Join(missing, ", "), k.cfg.Cluster)
 	}
 	if k.record.Cluster == "" && k.deps.Clock.Since(k.opened) < k.cfg.FormAfter {
-		return notYet("%s will form the new cluster %q in a moment, unless a node turns up that has data of it", k.cfg.Node, k.cfg.Cluster)
+		return notYet("%s will form the new cluster %q in a moment, unless it finds a node with data of that cluster", k.cfg.Node, k.cfg.Cluster)
 	}
 	return k.agree(charter)
 }

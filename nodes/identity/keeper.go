@@ -246,7 +246,7 @@ func (k *Keeper) returned() *lockstepv1.Problem {
 	silent = append(silent, others...)
 	if !enough || !more || len(silent) > 0 && k.deps.Clock.Since(k.opened) < patience {
 		slices.Sort(silent)
-		return notYet("%s has been started again and waits for the other members to answer: %s",
+		return notYet("%s has restarted and waits for the other members to answer: %s",
 			k.cfg.Node, strings.Join(slices.Compact(silent), ", "))
 	}
 	for _, node := range slices.Sorted(maps.Keys(accepted)) {

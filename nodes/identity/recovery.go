@@ -98,7 +98,7 @@ func (k *Keeper) prevails() bool {
 
 // looksAround returns why a recovered node does not serve yet. k.mu is held.
 func (k *Keeper) looksAround() string {
-	return fmt.Sprintf("%s goes on alone in a moment, unless %s has been recovered, too",
+	return fmt.Sprintf("%s will continue alone in a moment, unless %s has been recovered, too",
 		k.cfg.Node, strings.Join(slices.Sorted(maps.Keys(k.record.Alone.Others)), " or "))
 }
 
@@ -117,12 +117,12 @@ func (k *Keeper) yield(node string, said *lockstepv1.Introduction) {
 		cmp.Or(cmp.Compare(theirs, mine), cmp.Compare(epoch, k.record.Alone.Epoch), cmp.Compare(said.GetClusterId(), k.record.Cluster)) < 0) {
 		return
 	}
-	k.record.Outdated = fmt.Sprintf("cluster %[1]q goes on in epoch %[2]d with %[3]s, and the disk of %[4]s was recovered, too: "+
+	k.record.Outdated = fmt.Sprintf("cluster %[1]q continues in epoch %[2]d with %[3]s, and the disk of %[4]s was recovered, too: "+
 		"remove the data directory of %[4]s, run `lockstep members add %[4]s ADDRESS`, and start it again",
 		k.cfg.Cluster, epoch, node, k.cfg.Node)
 	if own := k.record.Alone; own.Served && epoch < own.Epoch {
 		k.record.Outdated += fmt.Sprintf("; %s has served in epoch %d, which is later, "+
-			"so its clients refuse the cluster that goes on, and fenced resources refuse that cluster's tokens: "+
+			"so its clients refuse the surviving cluster, and fenced resources refuse that cluster's tokens: "+
 			"save a snapshot of that cluster, and restore it, which begins an epoch above both", k.cfg.Node, own.Epoch)
 	}
 	save(k.deps.Raft, recordKey, k.record)

@@ -91,7 +91,7 @@ func TestOnlyMembersOfTheOldClusterHaltARecoveredNode(t *testing.T) {
 	assert.NotNil(t, n1.Admit("n7", later("n7", "n8")))
 	assert.Empty(t, n1.halted)
 	n1.Admit("n2", later("n2"))
-	assert.Contains(t, n1.halted, "goes on in epoch 9 with n2")
+	assert.Contains(t, n1.halted, "continues in epoch 9 with n2")
 }
 
 // A cluster that has had several voters does not yield when it is reduced to one.

@@ -138,7 +138,7 @@ func (l *line) run() {
 	l.open = nil
 	l.mu.Unlock()
 	if err != nil && !errors.Is(err, io.EOF) && l.asker.ctx.Err() == nil {
-		l.asker.logger.Debug("calls broke off", "to", l.node, "reason", err)
+		l.asker.logger.Debug("peer RPC stream failed", "to", l.node, "reason", err)
 	}
 	for _, reply := range open {
 		probe.Reached(probe.PeerCallsLost)
@@ -235,7 +235,7 @@ func (a *Caller) answer(ctx context.Context, writer *transport.FrameWriter, q *l
 			reply := &lockstepv1.PeerReply{Id: q.GetId(), Body: &lockstepv1.PeerReply_History{History: found}}
 			if problem == nil && writer.Pending() > historyBytes {
 				problem = &lockstepv1.Problem{
-					Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: "it has sent too much that has not arrived yet: try again",
+					Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: "its send queue is full: try again",
 				}
 			}
 			if problem != nil {

@@ -133,7 +133,7 @@ func (m *Manager) handshake(in *Inbound) (Handler, *lockstepv1.Problem, error) {
 	in.Hello = new(lockstepv1.Hello)
 	switch err := transport.ReadMessage(first, in.Hello); {
 	case errors.Is(err, transport.ErrMalformed):
-		return nil, problem(lockstepv1.Code_CODE_INVALID, "the first frame is no Hello"), nil
+		return nil, problem(lockstepv1.Code_CODE_INVALID, "the first frame is not a Hello"), nil
 	case errors.Is(err, transport.ErrFrameTooLarge):
 		return nil, problem(lockstepv1.Code_CODE_INVALID, "the Hello is larger than %d bytes", MaxHello), nil
 	case err != nil:

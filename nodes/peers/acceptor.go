@@ -116,6 +116,6 @@ func (a *acceptor) finish(stream transport.Stream) {
 // them much memory. So such a connection gets just enough streams and time to learn why it is refused.
 func (m *Manager) dropOutsider(conn transport.Conn) {
 	if peer := conn.Peer(); peer.Node != "" && !m.introduced(conn) && (m.revoked(peer) != "" || m.identity.NonMember(peer.Node)) {
-		conn.Close("node " + peer.Node + " is no member")
+		conn.Close("node " + peer.Node + " is not a member")
 	}
 }

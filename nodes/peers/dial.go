@@ -94,7 +94,7 @@ func (l *link) dial(ctx context.Context) error {
 		return err
 	}
 	if !l.adopt(conn, l.m.cfg.Node < l.node /* dialedByLower */) {
-		conn.Close("connected already")
+		conn.Close("already connected")
 		return nil
 	}
 	l.m.deps.Logger.Info("connected to a node", "peer", l.node, "address", address, "transport", conn.Peer().Transport)
@@ -114,7 +114,7 @@ func (l *link) connect(ctx context.Context, address string) (transport.Conn, err
 		if node != "" { // that node may be about to form a new cluster with this one's name
 			_, _ = l.m.exchange(ctx, conn, l.node, l.m.identity.Introduce(l.node))
 		}
-		conn.Close("this is not the node that was meant")
+		conn.Close("dialed the wrong node")
 		return nil, fmt.Errorf("%w: %s is %q, not node %s", ErrWrongNode, address, conn.Peer().Principal, l.node)
 	}
 	if why := l.m.revoked(conn.Peer()); why != "" {
@@ -131,7 +131,7 @@ func (l *link) fail(err error, pause time.Duration) {
 	// An unreachable node gets one log line, not one per attempt. The identity logs refusals.
 	var refused *RefusedError
 	if err != nil && pause == minBackoff && !errors.As(err, &refused) {
-		l.m.deps.Logger.Warn("cannot connect to a node, trying on", "peer", l.node, "address", l.address, "error", err)
+		l.m.deps.Logger.Warn("cannot connect to a node; retrying", "peer", l.node, "address", l.address, "error", err)
 	}
 	l.failure = err
 	l.signal()

@@ -73,7 +73,7 @@ func (m *Manager) check(peer transport.Peer, hello *lockstepv1.Hello, purpose tr
 	switch kind := hello.GetKind(); kind {
 	case lockstepv1.Hello_KIND_CLIENT:
 		if peer.Node != "" {
-			return problem(lockstepv1.Code_CODE_NOT_PERMITTED, "this is the certificate of node %s: use one of a client", peer.Node)
+			return problem(lockstepv1.Code_CODE_NOT_PERMITTED, "this is the certificate of node %s: use a client certificate", peer.Node)
 		}
 		if hello.GetIntroduction() != nil { // the answer names the disks of all members
 			return problem(lockstepv1.Code_CODE_NOT_PERMITTED, "only nodes introduce themselves")
@@ -82,7 +82,7 @@ func (m *Manager) check(peer transport.Peer, hello *lockstepv1.Hello, purpose tr
 	case lockstepv1.Hello_KIND_RELAY, lockstepv1.Hello_KIND_PEER:
 		refused = m.checkNode(peer, hello)
 	case lockstepv1.Hello_KIND_UNSPECIFIED:
-		refused = problem(lockstepv1.Code_CODE_INVALID, "the Hello says no kind")
+		refused = problem(lockstepv1.Code_CODE_INVALID, "the Hello has no kind")
 	default:
 		refused = problem(lockstepv1.Code_CODE_INVALID, "the Hello's kind %d is unknown", kind)
 	}

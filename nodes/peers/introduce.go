@@ -104,7 +104,7 @@ func (m *Manager) receive(
 		l.admitted(said)
 		m.hear(said.GetClusterId(), in.Hello.GetEpoch())
 		if !l.adopt(in.Conn, node < m.cfg.Node /* dialedByLower */) {
-			refused = problem(lockstepv1.Code_CODE_NO_MEMBER, "%s and %s are connected already", node, m.cfg.Node)
+			refused = problem(lockstepv1.Code_CODE_NO_MEMBER, "%s and %s are already connected", node, m.cfg.Node)
 		}
 	}
 	return refused, m.identity.Introduce(node)
@@ -175,7 +175,7 @@ func (l *link) another(ctx context.Context, said *lockstepv1.Introduction) *lock
 			address, l.node, l.m.cfg.Node)
 	case found.GetDisk() == said.GetDisk() && found.GetProcess() != said.GetProcess():
 		probe.Reached(probe.PeersFoundACopy)
-		return problem(lockstepv1.Code_CODE_NO_MEMBER, "%s runs already, at %s, on a disk with the same identity: "+
+		return problem(lockstepv1.Code_CODE_NO_MEMBER, "%s is already running at %s, on a disk with the same identity: "+
 			"one of the two data directories is a copy of the other; stop this process and delete its data directory", l.node, address)
 	}
 	return nil
@@ -205,7 +205,7 @@ func (l *link) whoAnswers(ctx context.Context, address string) *lockstepv1.Intro
 	if err != nil {
 		return nil
 	}
-	defer conn.Close("only a call")
+	defer conn.Close("probe finished")
 	if conn.Peer().Node != l.node {
 		return nil
 	}

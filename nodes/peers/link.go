@@ -120,7 +120,7 @@ func (l *link) look() (conn transport.Conn, failure error, changed <-chan struct
 		return l.conn, nil, nil, nil
 	case l.stop == nil:
 		// The link does not dial: the node connected to this one but is not a member yet.
-		return nil, nil, nil, fmt.Errorf("%w to %s: it is no member", ErrNotConnected, l.node)
+		return nil, nil, nil, fmt.Errorf("%w to %s: it is not a member", ErrNotConnected, l.node)
 	}
 	return nil, l.failure, l.changed, nil
 }

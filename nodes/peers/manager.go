@@ -193,7 +193,7 @@ func (m *Manager) SetMembers(members map[string]string) {
 	links := maps.Clone(m.links)
 	m.mu.Unlock()
 	for node, l := range links {
-		const why = "no member any more"
+		const why = "no longer a member"
 		_, listed := members[node]
 		stranger, conn := m.identity.NonMember(node), l.current()
 		switch {

@@ -114,7 +114,7 @@ func TestLogTellsWhoFromWhom(t *testing.T) {
 		said := log.String()
 		for _, line := range []string{
 			`msg="connected to a node" node=n1 peer=n2`, `msg="lost a node" node=n1 peer=n2`,
-			`msg="cannot connect to a node, trying on" node=n1 peer=n3`,
+			`msg="cannot connect to a node; retrying" node=n1 peer=n3`,
 		} {
 			assert.Contains(t, said, line)
 		}

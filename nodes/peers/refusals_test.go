@@ -38,7 +38,7 @@ func TestStreamsThatAreRefused(t *testing.T) {
 		"relay":                  {node, transport.PurposeOps, good(), func(h *lockstepv1.Hello) { h.Kind = lockstepv1.Hello_KIND_RELAY }, 0, ""},
 		"client":                 {user, transport.PurposeOps, client(), nil, 0, ""},
 		"client of this cluster": {user, transport.PurposeOps, client(), func(h *lockstepv1.Hello) { h.Cluster, h.Epoch = "c1", 1 }, 0, ""},
-		"node as a client":       {node, transport.PurposeOps, client(), nil, lockstepv1.Code_CODE_NOT_PERMITTED, "use one of a client"},
+		"node as a client":       {node, transport.PurposeOps, client(), nil, lockstepv1.Code_CODE_NOT_PERMITTED, "use a client certificate"},
 		"client certificate claiming to be a node": {
 			user, transport.PurposeRaft, good(), nil,
 			lockstepv1.Code_CODE_NOT_PERMITTED, `"operator" names no node`,
@@ -142,8 +142,8 @@ func TestBadHellos(t *testing.T) {
 		first []byte
 		words string
 	}{
-		"no Hello":  {transport.AppendFrame(nil, []byte("\xff\xff\xff nonsense")), "no Hello"},
-		"too large": {big, "larger than 8192"},
+		"not a Hello": {transport.AppendFrame(nil, []byte("\xff\xff\xff nonsense")), "not a Hello"},
+		"too large":   {big, "larger than 8192"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -242,7 +242,7 @@ func TestConnectionsAreLimited(t *testing.T) {
 		w.settle(time.Second)
 		second := w.dialRaw("y", simnet.AsClient("u"), "a")
 		<-second.Context().Done()
-		require.ErrorContains(t, context.Cause(second.Context()), "as many connections as you may")
+		require.ErrorContains(t, context.Cause(second.Context()), "limit of connections on this node")
 	})
 }
 

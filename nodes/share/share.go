@@ -103,7 +103,7 @@ type FullError struct {
 
 // Error returns what the principal uses, and what to do.
 func (e *FullError) Error() string {
-	return fmt.Sprintf("you have as many %s as you may at this node now: %d, and never more than %d; %s (your principal is %q)",
+	return fmt.Sprintf("you have reached your current limit of %s on this node: %d (at most %d); %s (your principal is %q)",
 		e.Kind, e.Own, e.Max, texts[e.Kind].advice, e.Principal)
 }
 

@@ -46,7 +46,7 @@ func TestEachNewcomerFindsRoom(t *testing.T) {
 	assert.Equal(t, 150, take(table.Enter("c")))
 	var full *share.FullError
 	require.ErrorAs(t, table.Enter("a").Take(share.Reads, 1), &full)
-	assert.Equal(t, `you have as many reads in progress as you may at this node now: 600, and never more than 600; `+
+	assert.Equal(t, `you have reached your current limit of reads in progress on this node: 600 (at most 600); `+
 		`wait for some of them (your principal is "a")`, full.Error())
 	assert.Equal(t, share.Usage{Used: 1050, Refused: 4}, table.Usage(share.Reads))
 }

@@ -13,7 +13,7 @@ import (
 func Answer(result engine.Result) *lockstepv1.NodeFrame {
 	frame := answer(result)
 	if frame == nil {
-		panic(fmt.Sprintf("wire: a %T answers no client", result))
+		panic(fmt.Sprintf("wire: %T is not an answer to a client request", result))
 	}
 	return frame
 }

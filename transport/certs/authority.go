@@ -173,7 +173,7 @@ func newKey() (crypto.Signer, error) {
 
 func newTemplate(commonName string, validity Validity) (*x509.Certificate, error) {
 	if validity.For <= 0 || validity.Now.IsZero() {
-		return nil, fmt.Errorf("certs: validity of %v from %v is none", validity.For, validity.Now)
+		return nil, fmt.Errorf("certs: invalid validity: %v from %v", validity.For, validity.Now)
 	}
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), serialBits))
 	if err != nil {

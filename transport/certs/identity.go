@@ -34,7 +34,7 @@ func Identity(cert *x509.Certificate) (principal, node string, err error) {
 	case checkName("node id", id) != nil:
 		return "", "", fmt.Errorf("%w: %w", ErrNoIdentity, checkName("node id", id))
 	case !slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth):
-		return "", "", fmt.Errorf("%w: %q says it is a node and is a client's", ErrKind, name)
+		return "", "", fmt.Errorf("%w: %q is a node name in a client certificate", ErrKind, name)
 	}
 	return name, id, nil
 }
@@ -46,7 +46,7 @@ func Issued(cert *x509.Certificate) time.Time { return cert.NotBefore.Add(backda
 // CheckPrincipal returns an error that wraps ErrName if no client can have this name.
 func CheckPrincipal(name string) error {
 	if strings.HasPrefix(name, nodePrefix) {
-		return fmt.Errorf("%w: principal %q: names beginning with %q are the nodes'", ErrName, name, nodePrefix)
+		return fmt.Errorf("%w: principal %q: names beginning with %q are reserved for nodes", ErrName, name, nodePrefix)
 	}
 	return checkName("principal", name)
 }

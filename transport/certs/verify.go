@@ -82,7 +82,7 @@ func (c *Credentials) explain(leaf *x509.Certificate, err error) error {
 	}
 	var host x509.HostnameError
 	if errors.As(err, &host) {
-		return fmt.Errorf("%w: %s is not a node's", ErrKind, describe(leaf))
+		return fmt.Errorf("%w: %s is not a node certificate", ErrKind, describe(leaf))
 	}
 	return fmt.Errorf("%w: %s: %w", ErrUnknownAuthority, describe(leaf), err)
 }

@@ -177,7 +177,7 @@ func TestClientIsToldThatThereAreTooManyHandshakes(t *testing.T) {
 		clock.Advance(time.Minute)
 		err := <-dialed
 		require.ErrorIs(t, err, transport.ErrBusy)
-		require.ErrorContains(t, err, "accepts too many connections at once")
+		require.ErrorContains(t, err, "too many new connections")
 	})
 }
 

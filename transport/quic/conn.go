@@ -108,7 +108,7 @@ func (c *conn) reserve() bool {
 	default:
 	}
 	if !c.backlogs.change(c.peer.Principal, 1) {
-		_ = c.Close("too many streams wait to be accepted")
+		_ = c.Close("too many streams are waiting to be accepted")
 		return false
 	}
 	defer c.backlogs.change(c.peer.Principal, -1)

@@ -52,7 +52,7 @@ func (n *Network) handshake(ctx context.Context, from *socket, to netip.AddrPort
 		return nil, err
 	}
 	if err := awaitGreeting(ctx, quicConn); err != nil {
-		_ = quicConn.CloseWithError(codeClosed, "dial given up")
+		_ = quicConn.CloseWithError(codeClosed, "dial canceled")
 		return nil, err
 	}
 	var c *conn

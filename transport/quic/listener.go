@@ -84,7 +84,7 @@ func (l *listener) admit(quicConn *quicgo.Conn) {
 		return
 	}
 	if len(l.ready) == cap(l.ready) { // only this goroutine adds to it
-		_ = quicConn.CloseWithError(codeBusy, "too many connections wait to be accepted")
+		_ = quicConn.CloseWithError(codeBusy, "too many connections are waiting to be accepted")
 		return
 	}
 	c, err := l.greet(quicConn, peer)
@@ -114,7 +114,7 @@ func (l *listener) admit(quicConn *quicgo.Conn) {
 func (l *listener) greet(quicConn *quicgo.Conn, peer *secure.Verified) (*conn, error) {
 	stream, err := quicConn.OpenUniStream()
 	if err != nil {
-		return nil, fmt.Errorf("the dialer takes no greeting: %w", err)
+		return nil, fmt.Errorf("cannot send the greeting to the dialer: %w", err)
 	}
 	if _, err := stream.Write([]byte{greeting}); err != nil {
 		return nil, err

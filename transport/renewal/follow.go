@@ -96,7 +96,7 @@ func (f *follower) reconnect(ctx context.Context) {
 			}
 			continue
 		}
-		_ = trial.Close("only a trial")
+		_ = trial.Close("probe finished")
 		_ = c.Close("to connect again with a certificate of the new authority")
 	}
 }
@@ -108,7 +108,7 @@ func (f *follower) closeDistrusted(ctx context.Context) {
 		if i > 0 && !f.pause(ctx, len(distrusted)) {
 			return
 		}
-		f.deps.Logger.Info("closing a connection: its certificate is of an authority that is no longer trusted",
+		f.deps.Logger.Info("closing a connection: its certificate is from an authority that is no longer trusted",
 			"peer", c.Peer().Principal, "address", c.Peer().Address)
 		_ = c.Close("certificate of an authority that is no longer trusted: connect again with a new one")
 	}

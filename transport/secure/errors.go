@@ -72,7 +72,7 @@ var (
 	// ErrNoAnswer is the cause when a handshake takes too long.
 	ErrNoAnswer = errors.New("no answer within the handshake timeout")
 	// ErrOverloaded is the error of a handshake for which a node has no room.
-	ErrOverloaded error = &DialError{Kind: transport.ErrBusy, Why: errors.New("it accepts too many connections at once, or is closing")}
+	ErrOverloaded error = &DialError{Kind: transport.ErrBusy, Why: errors.New("the node is handling too many new connections, or is shutting down")}
 )
 
 // Declined is the inverse of Refusal. own is the certificate that this process showed.

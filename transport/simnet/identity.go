@@ -58,7 +58,7 @@ func (trusting) Server(_ context.Context, socket net.Conn) (tcp.Secured, error) 
 	here, there := socket.LocalAddr().(endpoint), socket.RemoteAddr().(endpoint)
 	for _, who := range []Identity{here.who, there.who} {
 		if who.Untrusted {
-			return tcp.Secured{}, secure.Rejected(fmt.Errorf("%s has the certificate of a stranger", who.Principal))
+			return tcp.Secured{}, secure.Rejected(fmt.Errorf("%s has a certificate from an unknown authority", who.Principal))
 		}
 	}
 	who, address := there.who, strings.TrimSuffix(there.String(), ":"+dialingPort)

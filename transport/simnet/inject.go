@@ -30,7 +30,7 @@ func (n *Net) SetLink(from, to string, q Quality) {
 		panic(err)
 	}
 	if q.NeedsRand() && n.deps.Rand == nil {
-		panic(fmt.Sprintf("simnet: %+v needs chance, and none was handed in", q))
+		panic(fmt.Sprintf("simnet: %+v needs Deps.Rand, which is nil", q))
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

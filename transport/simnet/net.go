@@ -59,7 +59,7 @@ func (n *Net) Close() {
 func (n *Net) host(name string) *Host {
 	h, known := n.hosts[name]
 	if !known {
-		panic(fmt.Sprintf("simnet: no host is called %q", name))
+		panic(fmt.Sprintf("simnet: unknown host %q", name))
 	}
 	return h
 }

@@ -43,6 +43,6 @@ func TestQuality_NeedsChance(t *testing.T) {
 		{Jitter: 1}, {Loss: 0.5}, {Reorder: 0.5}, {Duplicate: 0.5}, {Reset: 0.5},
 	} {
 		require.True(t, q.NeedsRand())
-		require.Panics(t, func() { w.SetLink("a", "b", q) }, "none was handed in")
+		require.Panics(t, func() { w.SetLink("a", "b", q) }, "needs Deps.Rand")
 	}
 }

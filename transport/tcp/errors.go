@@ -11,9 +11,9 @@ import (
 // Why a connection is lost.
 var (
 	errSilent     = errors.New("the peer fell silent")
-	errGone       = errors.New("the peer has ended, or has given the connection up")
-	errNotReading = errors.New("the peer does not read")
-	errFlood      = errors.New("the peer sends too many frames without use")
+	errGone       = errors.New("the peer has exited or dropped the connection")
+	errNotReading = errors.New("the peer is not reading")
+	errFlood      = errors.New("the peer sent too many useless frames")
 )
 
 // Errors of streams and networks.

@@ -82,6 +82,6 @@ func (b blocking) Write(p []byte) (n int, err error) {
 func pointToTLS(socket net.Conn, failed error) {
 	if plain, is := errors.AsType[tls.RecordHeaderError](failed); is && plain.RecordHeader[0] >= 'A' && plain.RecordHeader[0] <= 'Z' {
 		_, _ = io.WriteString(socket, "HTTP/1.0 400 Bad Request\r\nLockstep-Reason: invalid\r\nContent-Type: application/json\r\n\r\n"+
-			`{"code":"invalid_argument","message":"this port takes only TLS: use https://"}`+"\n")
+			`{"code":"invalid_argument","message":"this port requires TLS: use https://"}`+"\n")
 	}
 }

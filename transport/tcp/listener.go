@@ -137,7 +137,7 @@ func (l *listener) admit(s *socket) {
 	case l.ctx.Err() != nil:
 		_ = c.Close("listener closed")
 	case len(l.ready) == cap(l.ready):
-		_ = c.Close("too many connections wait to be accepted")
+		_ = c.Close("too many connections are waiting to be accepted")
 	default:
 		c.greet()
 		l.ready <- c

@@ -22,9 +22,9 @@ const beginsTLS = 22
 // The reasons that PortDeps.Refusal gets.
 var (
 	// ErrPlain says that a peer does not use TLS although it must.
-	ErrPlain = errors.New("this port takes only TLS")
+	ErrPlain = errors.New("this port requires TLS")
 	// ErrOutside says that a peer is in none of the networks of PortConfig.From.
-	ErrOutside = errors.New("this port takes no connections from this address")
+	ErrOutside = errors.New("this port does not accept connections from this address")
 )
 
 // PortConfig configures a port that serves only another protocol. The client must speak first in that protocol.

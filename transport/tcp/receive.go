@@ -40,7 +40,7 @@ func (c *conn) receive() error {
 	case c.err != nil:
 		return nil
 	case (h.kind == kindHello) != (c.peerWindow == 0):
-		return h.violates("exactly the first frame must be a hello")
+		return h.violates("a hello must be the first frame, and must not be repeated")
 	case h.stream == wholeConn:
 		return c.receiveOwn(h)
 	case h.kind == kindOpen:
@@ -72,7 +72,7 @@ func (c *conn) receiveOwn(h header) error {
 		}
 	case kindPong:
 	default:
-		return h.violates("no frame of this kind concerns the connection")
+		return h.violates("this kind is not allowed on stream 0")
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ func (c *conn) receiveOwn(h header) error {
 func (c *conn) receiveOpen(h header) error {
 	switch {
 	case c.opens(h.stream) || c.streams[h.stream] != nil:
-		return h.violates("the number of the stream is not free")
+		return h.violates("the stream ID is not available")
 	case h.value > math.MaxUint8:
 		return h.violates("a purpose is one byte")
 	case c.offered == 0:
@@ -128,7 +128,7 @@ func (s *stream) receive(h header, payload []byte) error {
 		s.offerBytes()
 		s.conn.flush(nil) // credit may be noted
 	default:
-		return h.violates("no frame of this kind concerns a stream")
+		return h.violates("this kind is not allowed on a stream")
 	}
 	return nil
 }

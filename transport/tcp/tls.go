@@ -180,7 +180,7 @@ func handshakeError(own *certs.Credentials, err error) error {
 		return secure.Rejected(err)
 	}
 	if errors.As(err, new(tls.RecordHeaderError)) {
-		return errors.New("what answers there does not speak TLS: is this the admin port, or that of another service?")
+		return errors.New("the server does not speak TLS: is this the admin port, or another service's port?")
 	}
 	return err
 }
@@ -206,7 +206,7 @@ type limitedConn struct {
 
 func (p *limitedConn) Read(b []byte) (int, error) {
 	if p.left == 0 {
-		return 0, errors.New("the messages of TLS itself are too large, or too many")
+		return 0, errors.New("too much TLS handshake data")
 	}
 	n, err := p.Conn.Read(b[:min(len(b), p.left)])
 	p.left -= n

@@ -171,7 +171,7 @@ func (l *Log) flush() {
 	if err == nil && l.lost > 0 {
 		after := l.last
 		gap := audit.Record{
-			Time: time.Now(), Action: audit.Gap, After: &after, Lost: l.lost, Reason: "the disk did not take them", Position: l.lostThrough,
+			Time: time.Now(), Action: audit.Gap, After: &after, Lost: l.lost, Reason: "they could not be written to disk", Position: l.lostThrough,
 		}
 		gap.Node, gap.N = l.cfg.Node, gap.N+1
 		err = l.files.write(audit.AppendLine(nil, &gap))

@@ -30,11 +30,11 @@ func settle(meta types.MetaStore, files Files, logs string) error {
 		tail := state.Segments[len(state.Segments)-1]
 		err := rewrite(files, logs, segment.FileName(tail))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("settle the last segment: %w", err)
+			return fmt.Errorf("sync the last segment: %w", err)
 		}
 	}
 	if err := files.SyncDir(logs); err != nil {
-		return fmt.Errorf("settle the names: %w", err)
+		return fmt.Errorf("sync the directory: %w", err)
 	}
 	return nil
 }

@@ -74,14 +74,14 @@ func (f *openFile) meta() (*raft.SnapshotMeta, error) {
 	}
 	size := f.Size()
 	if size < int64(len(snapshotMagic)+snapshotFoot) {
-		return damaged("%d bytes are too few", size)
+		return damaged("too short (%d bytes)", size)
 	}
 	foot := make([]byte, snapshotFoot)
 	if _, err := f.ReadAt(foot, size-int64(snapshotFoot)); err != nil {
 		return nil, fmt.Errorf("disk: %w", err)
 	}
 	if string(foot[16:]) != snapshotMagic {
-		return damaged("it has no end")
+		return damaged("the footer is missing")
 	}
 	data, described := binary.BigEndian.Uint64(foot), int64(binary.BigEndian.Uint32(foot[8:]))
 	if described > maxSnapshotMeta || data > uint64(size) ||
@@ -97,7 +97,7 @@ func (f *openFile) meta() (*raft.SnapshotMeta, error) {
 		return damaged("description: %v", err)
 	}
 	if meta.Size != int64(data) {
-		return damaged("its description speaks of %d bytes, there are %d", meta.Size, data)
+		return damaged("its metadata says %d bytes, but it has %d", meta.Size, data)
 	}
 	return meta, nil
 }
@@ -106,7 +106,7 @@ func (f *openFile) meta() (*raft.SnapshotMeta, error) {
 func (f *openFile) verify() error {
 	covered := f.Size() - int64(4+len(snapshotMagic))
 	if covered < 0 {
-		return fmt.Errorf("%w: snapshot %s: %d bytes are too few", ErrDamaged, f.path, f.Size())
+		return fmt.Errorf("%w: snapshot %s: too short (%d bytes)", ErrDamaged, f.path, f.Size())
 	}
 	from := bufio.NewReaderSize(io.NewSectionReader(f, 0, f.Size()), writeBuffer)
 	sum := crc32.New(castagnoli)

@@ -118,7 +118,7 @@ func (s *snapshotStore) readMeta(name string) (*raft.SnapshotMeta, error) {
 // Open verifies the whole snapshot, then opens it.
 func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if id != path.Base(id) {
-		return nil, nil, fmt.Errorf("disk: %q names no snapshot", id)
+		return nil, nil, fmt.Errorf("disk: invalid snapshot ID %q", id)
 	}
 	f, err := s.openFile(id + snapshotSuffix)
 	if err != nil {

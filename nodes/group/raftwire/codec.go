@@ -48,7 +48,7 @@ const (
 )
 
 // errMalformed is wrapped by every decoding error.
-var errMalformed = errors.New("raftwire: garbage on a raft stream")
+var errMalformed = errors.New("raftwire: malformed message on a raft stream")
 
 // cursor reads a frame. After the first error it returns zero values.
 type cursor struct {
@@ -66,7 +66,7 @@ func (c *cursor) fail(format string, args ...any) {
 func (c *cursor) uint() uint64 {
 	v, n := binary.Uvarint(c.rest)
 	if n <= 0 {
-		c.fail("cut off or overlong integer")
+		c.fail("truncated or overlong integer")
 		return 0
 	}
 	c.rest = c.rest[n:]
@@ -75,7 +75,7 @@ func (c *cursor) uint() uint64 {
 
 func (c *cursor) byte() byte {
 	if len(c.rest) == 0 {
-		c.fail("cut off")
+		c.fail("truncated")
 		return 0
 	}
 	b := c.rest[0]
@@ -111,7 +111,7 @@ func (c *cursor) bytes() []byte {
 // end returns the first error. Unread bytes are an error too.
 func (c *cursor) end() error {
 	if len(c.rest) > 0 {
-		c.fail("%d bytes too many", len(c.rest))
+		c.fail("%d trailing bytes", len(c.rest))
 	}
 	return c.err
 }

@@ -45,7 +45,7 @@ func decodeAppend(frame, node []byte) (*raft.AppendEntriesRequest, error) {
 	case count > maxEntries:
 		c.fail("%d entries, at most %d", count, maxEntries)
 	case a.PrevLogEntry+count < a.PrevLogEntry:
-		c.fail("indices beyond all bounds")
+		c.fail("index overflow")
 	case count > 0:
 		c.rest = bytes.Clone(c.rest)
 		decodeEntries(&c, a, int(count))
@@ -88,7 +88,7 @@ func checkEntry(e *raft.Log) error {
 	case raft.LogConfiguration:
 		return checkConfiguration(e.Data)
 	case raft.LogAddPeerDeprecated, raft.LogRemovePeerDeprecated:
-		return fmt.Errorf("type %s was never used here", e.Type)
+		return fmt.Errorf("type %s is not supported", e.Type)
 	default:
 		return fmt.Errorf("type %d is unknown", e.Type)
 	}
@@ -148,7 +148,7 @@ func decodeInstall(frame, node []byte) (*raft.InstallSnapshotRequest, error) {
 	case r.Size < 0:
 		c.fail("snapshot of %d bytes", size)
 	case r.LastLogIndex == 0 || r.LastLogTerm == 0:
-		c.fail("snapshot of nothing")
+		c.fail("empty snapshot")
 	case len(r.Configuration) > maxConfiguration:
 		c.fail("configuration of %d bytes", len(r.Configuration))
 	default:
@@ -175,7 +175,7 @@ func decodeRequest(frame, node []byte) (any, error) {
 		return decodeTimeoutNow(body, node)
 	case msgAppendReply, msgVoteReply, msgPreVoteReply, msgTimeoutNowReply,
 		msgInstall, msgInstallReply, msgFailure:
-		return nil, fmt.Errorf("%w: message %d is no request of this stream", errMalformed, kind)
+		return nil, fmt.Errorf("%w: message %d is not a valid request on this stream", errMalformed, kind)
 	default:
 		return nil, fmt.Errorf("%w: unknown message %d", errMalformed, kind)
 	}

@@ -12,7 +12,7 @@ var (
 	// ErrTooLarge is returned by Proposal.Wait for an entry larger than Config.MaxEntry.
 	ErrTooLarge = errors.New("raftwire: entry too large")
 	// ErrHasState is returned by Bootstrap on a node that already has a term, a log or a snapshot.
-	ErrHasState = errors.New("raftwire: node has state already")
+	ErrHasState = errors.New("raftwire: node already has state")
 	// ErrNothingNew is returned by Snapshot when no entry was applied since the last snapshot.
 	ErrNothingNew = errors.New("raftwire: nothing new since the last snapshot")
 	// ErrNotNewer is returned by the snapshot store for a snapshot that is not newer than its

@@ -59,14 +59,14 @@ func ReadImage(r io.Reader, read func(index, term uint64, image io.Reader) error
 	case string(head[:4]) != imageMagic:
 		return fmt.Errorf("%w: it does not begin with %q", ErrBadSnapshot, imageMagic)
 	case got != sum:
-		return fmt.Errorf("%w: checksum of the head %08x, stored %08x", ErrBadSnapshot, got, sum)
+		return fmt.Errorf("%w: header checksum %08x, stored %08x", ErrBadSnapshot, got, sum)
 	case binary.BigEndian.Uint16(head[4:]) != imageVersion:
 		return fmt.Errorf("%w: version %d is unknown: it was written by a newer program", ErrBadSnapshot, binary.BigEndian.Uint16(head[4:]))
 	}
 	// zstd would accept missing data as an empty image.
 	body := bufio.NewReader(r)
 	if _, err := body.Peek(1); err != nil {
-		return fmt.Errorf("%w: it ends behind its head: %w", ErrBadSnapshot, err)
+		return fmt.Errorf("%w: no data after the header: %w", ErrBadSnapshot, err)
 	}
 	packed, err := zstd.NewReader(body, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(imageWindow))
 	if err != nil {
@@ -81,7 +81,7 @@ func ReadImage(r io.Reader, read func(index, term uint64, image io.Reader) error
 	case err != nil:
 		return fmt.Errorf("%w: %w", ErrBadSnapshot, err)
 	case n > 0:
-		return fmt.Errorf("%w: %d bytes too many", ErrBadSnapshot, n)
+		return fmt.Errorf("%w: %d trailing bytes", ErrBadSnapshot, n)
 	}
 	return nil
 }

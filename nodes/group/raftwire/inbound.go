@@ -68,7 +68,7 @@ func (t *Transport) serveBulk(ctx context.Context, in *peers.Inbound) error {
 		return err
 	}
 	if len(received) == 0 || message(received[0]) != msgInstall {
-		return fmt.Errorf("%w: a bulk stream begins with the snapshot's head", errMalformed)
+		return fmt.Errorf("%w: a bulk stream must begin with a snapshot header", errMalformed)
 	}
 	request, err := decodeInstall(received[1:], []byte(in.Hello.GetFromNode()))
 	if err == nil {
@@ -105,7 +105,7 @@ func (t *Transport) answer(stream transport.Stream, frame []byte, answer raft.RP
 func (t *Transport) ended(in *peers.Inbound, err error) {
 	if errors.Is(err, errMalformed) || errors.Is(err, transport.ErrFrameTooLarge) {
 		t.counts.garbage.Add(1)
-		t.logger.Error("a node sent garbage, its stream is closed",
+		t.logger.Error("a node sent a malformed message; closing its stream",
 			"peer", in.Hello.GetFromNode(), "purpose", in.Stream.Purpose(), "error", err)
 		return
 	}

@@ -44,7 +44,7 @@ func serverOf(s raft.Server) Server {
 // above.
 func CheckAddress(address string) error {
 	if !strings.Contains(address, ":") || strings.ContainsAny(address, diskMark+joiningMark) {
-		return fmt.Errorf("raftwire: %q is no address: write host:port, without %s and %s", address, diskMark, joiningMark)
+		return fmt.Errorf("raftwire: invalid address %q: use host:port, without %s and %s", address, diskMark, joiningMark)
 	}
 	return nil
 }
@@ -128,5 +128,5 @@ func (r *Raft) Transfer(ctx context.Context, node string) error {
 			})
 		}
 	}
-	return fmt.Errorf("raftwire: %s is no voter of this cluster", node)
+	return fmt.Errorf("raftwire: %s is not a voter of this cluster", node)
 }

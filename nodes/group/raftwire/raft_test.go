@@ -314,7 +314,7 @@ func TestTransfer(t *testing.T) {
 		},
 		"to a stranger": func(t *testing.T, c *cluster, leader, follower *node) {
 			t.Helper()
-			require.ErrorContains(t, c.leader().raft.Transfer(t.Context(), "n9"), "n9 is no voter")
+			require.ErrorContains(t, c.leader().raft.Transfer(t.Context(), "n9"), "n9 is not a voter")
 		},
 		"by a follower": func(t *testing.T, c *cluster, leader, follower *node) {
 			t.Helper()

@@ -47,7 +47,7 @@ func entrySum(sealed, extensions []byte) uint32 {
 func unsealEntry(e *raft.Log, index uint64) error {
 	n := len(e.Data) - entryTrailer
 	if n < 0 {
-		return fmt.Errorf("%w: %d bytes are too few", errSeal, len(e.Data))
+		return fmt.Errorf("%w: too short (%d bytes)", errSeal, len(e.Data))
 	}
 	sum := binary.BigEndian.Uint32(e.Data[len(e.Data)-4:])
 	if got := entrySum(e.Data[:len(e.Data)-4], e.Extensions); got != sum {
@@ -60,9 +60,9 @@ func unsealEntry(e *raft.Log, index uint64) error {
 	case version != sealVersion:
 		return fmt.Errorf("%w: format version %d is unknown", errSeal, version)
 	case storedIndex != index || e.Index != index:
-		return fmt.Errorf("%w: entry %d (by its head %d) is at the place of %d", errSeal, storedIndex, e.Index, index)
+		return fmt.Errorf("%w: entry %d (header: %d) is stored at index %d", errSeal, storedIndex, e.Index, index)
 	case storedTerm != e.Term || storedType != e.Type:
-		return fmt.Errorf("%w: term %d and type %d by its head, %d and %d by its trailer",
+		return fmt.Errorf("%w: term %d and type %d in its header, but %d and %d in its trailer",
 			errSeal, e.Term, e.Type, storedTerm, storedType)
 	}
 	e.Data = e.Data[:n:n]
@@ -81,7 +81,7 @@ func valueSum(key string, sealed []byte) uint32 {
 func unsealValue(key string, sealed []byte) ([]byte, error) {
 	n := len(sealed) - valueTrailer
 	if n < 0 {
-		return nil, fmt.Errorf("%w: %d bytes are too few", errSeal, len(sealed))
+		return nil, fmt.Errorf("%w: too short (%d bytes)", errSeal, len(sealed))
 	}
 	sum := binary.BigEndian.Uint32(sealed[n+1:])
 	if got := valueSum(key, sealed[:n+1]); got != sum {

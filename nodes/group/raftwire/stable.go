@@ -89,7 +89,7 @@ func (s *stableStore) load(key string, least int) ([]byte, error) {
 		return nil, fmt.Errorf("raftwire: stable store: %s is %w", key, err)
 	}
 	if len(data) < least {
-		return nil, fmt.Errorf("raftwire: stable store: %s is %w: %d bytes are too few", key, errSeal, len(data))
+		return nil, fmt.Errorf("raftwire: stable store: %s is %w: too short (%d bytes)", key, errSeal, len(data))
 	}
 	return data, nil
 }

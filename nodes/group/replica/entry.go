@@ -35,7 +35,7 @@ func DecodeEntry(index, term uint64, data []byte) (engine.Entry, error) {
 	}
 	stampedIn, n := binary.Uvarint(data[1:])
 	if n <= 0 {
-		return engine.Entry{}, fmt.Errorf("%w: the stamp's term is cut off", engine.ErrCorrupt)
+		return engine.Entry{}, fmt.Errorf("%w: the stamp's term is truncated", engine.ErrCorrupt)
 	}
 	batch, err := engine.DecodeBatch(data[1+n:])
 	if err != nil {

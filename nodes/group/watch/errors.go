@@ -11,7 +11,7 @@ import (
 var ErrGap = errors.New("watch: the events asked for are no longer kept")
 
 // errBug ends a stream after a bug has kept the node from answering a request on it.
-var errBug = errors.New("watch: a request met a bug")
+var errBug = errors.New("watch: internal error")
 
 // errStopped ends a stream together with its connection.
 var errStopped = errors.New("watch: the connection has ended")

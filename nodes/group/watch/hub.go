@@ -279,7 +279,7 @@ func (h *Hub) enter(principal string, quota uint32, operator func() bool) (refus
 		return fmt.Sprintf("%q has %d watches at this node, as many as its quota allows: stop one, or ask an operator for a larger quota",
 			principal, own)
 	case !share.FitsOperator(int64(own), 1, int64(h.stats.Watches), maxWatches, operator):
-		return fmt.Sprintf("%q has %d watches, as many as it may at this node now, and never more than %d: "+
+		return fmt.Sprintf("%q has %d watches, which is its current limit on this node (at most %d): "+
 			"stop some, watch a common prefix, or use another node",
 			principal, own, maxWatches)
 	}

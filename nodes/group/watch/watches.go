@@ -98,9 +98,9 @@ func (p *pump) check(request *lockstepv1.StartWatch) string {
 	case request.GetWatch() == 0:
 		return "watch 0: number the watches of a stream from 1"
 	case twice:
-		return fmt.Sprintf("watch %d runs already on this stream", request.GetWatch())
+		return fmt.Sprintf("watch %d is already running on this stream", request.GetWatch())
 	case len(p.watches) >= p.hub.cfg.Watches:
-		return fmt.Sprintf("this stream has %d watches, as many as it may: stop one, or watch a common prefix", len(p.watches))
+		return fmt.Sprintf("this stream has %d watches, which is the limit: stop one, or watch a common prefix", len(p.watches))
 	case request.GetWithListing() && request.GetAfter() != nil:
 		return "a listing shows the state as it is now: ask for it, or for the events after a position"
 	case request.GetPrefix() == root && !request.GetExact():

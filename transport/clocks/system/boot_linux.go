@@ -19,7 +19,7 @@ func bootReader(fallback func() time.Duration) func() time.Duration {
 		var now unix.Timespec
 		// The call cannot block. unix.ClockGettime would tell the Go scheduler of it, which then wakes its monitor thread.
 		if _, _, err := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&now)), 0); err != 0 {
-			panic("clocks: CLOCK_BOOTTIME worked and works no more: " + err.Error())
+			panic("clocks: CLOCK_BOOTTIME stopped working: " + err.Error())
 		}
 		return time.Duration(now.Nano())
 	}

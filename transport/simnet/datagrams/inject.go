@@ -28,7 +28,7 @@ func (n *Net) SetLink(from, to string, q simnet.Quality) {
 		panic(err)
 	}
 	if q.NeedsRand() && n.deps.Rand == nil {
-		panic(fmt.Sprintf("datagrams: %+v needs chance, and none was handed in", q))
+		panic(fmt.Sprintf("datagrams: %+v needs Deps.Rand, which is nil", q))
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

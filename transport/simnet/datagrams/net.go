@@ -53,7 +53,7 @@ func (n *Net) Host(name string) *Host {
 		panic(fmt.Sprintf("datagrams: host name %q is taken or empty", name))
 	}
 	if len(n.hosts) == maxHosts {
-		panic(fmt.Sprintf("datagrams: %d hosts are as many as have addresses", maxHosts))
+		panic(fmt.Sprintf("datagrams: no addresses left for more than %d hosts", maxHosts))
 	}
 	number := len(n.hosts) + 1
 	h := &Host{
@@ -69,7 +69,7 @@ func (n *Net) Host(name string) *Host {
 func (n *Net) host(name string) *Host {
 	h, known := n.hosts[name]
 	if !known {
-		panic(fmt.Sprintf("datagrams: no host is called %q", name))
+		panic(fmt.Sprintf("datagrams: unknown host %q", name))
 	}
 	return h
 }

@@ -100,7 +100,7 @@ func (s *socket) keep(data []byte, from *net.UDPAddr) bool {
 func (s *socket) WriteTo(p []byte, to net.Addr) (int, error) {
 	address, ok := to.(*net.UDPAddr)
 	if !ok {
-		return 0, s.failed("write", fmt.Errorf("%v is not an address of UDP", to))
+		return 0, s.failed("write", fmt.Errorf("%v is not a UDP address", to))
 	}
 	n := s.host.net
 	n.mu.Lock()
