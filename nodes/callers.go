@@ -27,7 +27,7 @@ func (n *Node) Authenticate(ctx context.Context, user, password, address string)
 }
 
 // Admit returns the caller with which serve.Handle answers the requests of a client of another protocol. It returns ErrStopping
-// if the node does not run, and otherwise what serve.Server.Admit does.
+// if the node is not running, and otherwise what serve.Server.Admit does.
 func (n *Node) Admit(peer transport.Peer) (*serve.Caller, error) {
 	if err := n.Healthy(); err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func (n *Node) Admit(peer transport.Peer) (*serve.Caller, error) {
 
 // Watch serves one watch of a caller from Admit. It checks the request's fields and the caller's rights and quota as on a watch
 // stream, and calls send with one frame at a time. It returns nil after the frame that ends the watch, which may be a refusal.
-// The error is that of send or the cause of ctx, wraps serve.ErrEnded, or says that this node is no member. Any number of
+// The error comes from send, is the cause of ctx, wraps serve.ErrEnded, or says that this node is not a member. Any number of
 // goroutines may call Watch for one caller.
 func (n *Node) Watch(ctx context.Context, caller *serve.Caller, start *lockstepv1.StartWatch, send watch.Send) error {
 	ctx, cancel := caller.Context(ctx)

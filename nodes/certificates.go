@@ -19,7 +19,7 @@ func (n *Node) Revoked(peer transport.Peer) string { return n.server.Revoked(pee
 // CertificatesRevoked implements serve.Operators.
 func (n *Node) CertificatesRevoked() { go n.peers.DropRevoked() }
 
-// outsider records that somebody uses a certificate of a node that opens nothing.
+// outsider records that a peer presented the certificate of a revoked or unknown node.
 func (n *Node) outsider(peer transport.Peer, why string) {
 	if n.deps.Audit != nil {
 		n.deps.Audit.Note(audit.Record{Action: audit.ConnectionRefused, Principal: peer.Principal, Host: peer.Address, Reason: why})

@@ -104,7 +104,10 @@ func (c Config) Validate() error {
 
 func (c Config) peers() peers.Config {
 	cfg := peers.DefaultConfig()
-	cfg.Node, cfg.Cluster, cfg.Epoch, cfg.Agent = c.Node, c.Cluster, c.Epoch, c.Version
+	cfg.Node = c.Node
+	cfg.Cluster = c.Cluster
+	cfg.Epoch = c.Epoch
+	cfg.Agent = c.Version
 	cfg.Shares = c.Shares
 	return cfg
 }

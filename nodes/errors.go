@@ -12,7 +12,7 @@ var (
 	ErrAborted = errors.New("nodes: aborted")
 	// ErrNoLeader is returned by Ready while no leader is known.
 	ErrNoLeader = errors.New("nodes: no leader is known")
-	// ErrStopping is returned by Ready and Healthy when the node does not run yet, is stopping or
+	// ErrStopping is returned by Ready and Healthy when the node is not running yet, is stopping or
 	// has stopped.
 	ErrStopping = errors.New("nodes: not running")
 	// ErrOutdated is returned by Run if the disk is an old copy of itself. An operator has to
@@ -29,13 +29,13 @@ var (
 	ErrNoVote = errors.New("nodes: this member has no vote")
 	// ErrInPlace is returned by Replace for a member that runs on the disk known to the cluster.
 	ErrInPlace = errors.New("nodes: this member runs on its own disk")
-	// ErrNoQuorum means that too few other voters answer to go on without the member's vote.
+	// ErrNoQuorum means that too few other voters answer to continue without the member's vote.
 	ErrNoQuorum = errors.New("nodes: the cluster would lose its quorum")
 	// ErrChanging means that another change has to end first.
 	ErrChanging = errors.New("nodes: the members change one at a time")
-	// ErrDuplicateNode means that two processes of the node run.
+	// ErrDuplicateNode means that two processes run as the same node.
 	ErrDuplicateNode = errors.New("nodes: this node is running twice")
-	// ErrUnresponsive means that the node which is to lead does not answer.
+	// ErrUnresponsive means that the target of a leadership transfer does not answer.
 	ErrUnresponsive = errors.New("nodes: this node does not answer")
 	// ErrTransferFailed means that the leadership could not be transferred.
 	ErrTransferFailed = errors.New("nodes: the leadership transfer failed")

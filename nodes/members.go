@@ -13,7 +13,7 @@ import (
 
 // This file holds the membership changes that operators request. Each request writes at most one
 // log entry: it either happened or did not, and repeating it is harmless. The current leader
-// carries out the steps that follow, see settleMembers.
+// carries out the steps that follow, see reconcileMembers.
 
 // Add adds a node to the cluster. The node gets a vote as soon as it runs and has caught up.
 func (n *Node) Add(ctx context.Context, node, address string) error {
@@ -27,7 +27,7 @@ func (n *Node) AddReplica(ctx context.Context, node, address string) error {
 
 func (n *Node) add(ctx context.Context, node, address string, withVote bool) error {
 	return n.change(ctx, func(r *raftwire.Raft) error {
-		m, found, err := place(r, node, address, "")
+		m, found, err := checkPlacement(r, node, address, "")
 		switch {
 		case err != nil:
 			return err
@@ -39,7 +39,7 @@ func (n *Node) add(ctx context.Context, node, address string, withVote bool) err
 			return fmt.Errorf("%w: %s is a voter, or is about to become one; to make it a replica, run `lockstep members demote %s`",
 				ErrMember, node, node)
 		}
-		if err := replaced(r, node); err != nil {
+		if err := checkNotBeingReplaced(r, node); err != nil {
 			return err
 		}
 		return r.Put(ctx, raftwire.Server{Node: node, Address: address, Disk: m.Disk, Joining: withVote})
@@ -53,7 +53,7 @@ func (n *Node) Promote(ctx context.Context, node string) error {
 		if err != nil || m.Voter || m.Joining {
 			return err
 		}
-		if err := replaced(r, node); err != nil {
+		if err := checkNotBeingReplaced(r, node); err != nil {
 			return err
 		}
 		m.Joining = true
@@ -76,7 +76,7 @@ func (n *Node) Demote(ctx context.Context, node string) error {
 		case m.Joining || m.Replaces != "":
 			return joins(m)
 		}
-		if err := n.spare(r, m); err != nil {
+		if err := n.checkRemovable(r, m); err != nil {
 			return err
 		}
 		return n.withdraw(ctx, r, node, r.Demote)
@@ -103,7 +103,7 @@ func (n *Node) Replace(ctx context.Context, node string) error {
 }
 
 // ReplaceBy lets a node take the place of old, which has a vote and may be lost. The node joins
-// without a vote. When it has caught up, it gets a vote, and old is removed; see settleMembers. The
+// without a vote. When it has caught up, it gets a vote, and old is removed; see reconcileMembers. The
 // address may be empty if the node is a replica already.
 func (n *Node) ReplaceBy(ctx context.Context, old, node, address string) error {
 	return n.change(ctx, func(r *raftwire.Raft) error {
@@ -113,7 +113,7 @@ func (n *Node) ReplaceBy(ctx context.Context, old, node, address string) error {
 			}
 			address = m.Address
 		}
-		m, found, err := place(r, node, address, old)
+		m, found, err := checkPlacement(r, node, address, old)
 		if err != nil {
 			return err
 		}
@@ -133,7 +133,7 @@ func (n *Node) ReplaceBy(ctx context.Context, old, node, address string) error {
 		case !lost.Voter:
 			return fmt.Errorf("%w: %s, so nobody can take it over; remove it, and add %s", ErrNoVote, old, node)
 		}
-		if err := idle(r, node); err != nil {
+		if err := checkNoChangePending(r, node); err != nil {
 			return err
 		}
 		return r.Put(ctx, raftwire.Server{Node: node, Address: address, Disk: m.Disk, Joining: true, Replaces: old})
@@ -147,7 +147,7 @@ func (n *Node) SetAddress(ctx context.Context, node, address string, force bool)
 		if _, err := member(r, node); err != nil {
 			return err
 		}
-		m, _, err := place(r, node, address, "")
+		m, _, err := checkPlacement(r, node, address, "")
 		if err != nil || m.Address == address {
 			return err
 		}
@@ -156,7 +156,7 @@ func (n *Node) SetAddress(ctx context.Context, node, address string, force bool)
 				ErrDuplicateNode, m.Address, address)
 		}
 		if !force {
-			if err := n.found(ctx, r, m, address); err != nil {
+			if err := n.checkMove(ctx, r, m, address); err != nil {
 				return err
 			}
 		}
@@ -177,7 +177,7 @@ func (n *Node) Remove(ctx context.Context, node string) error {
 			return nil
 		}
 		if m.Voter {
-			if err := n.spare(r, m); err != nil {
+			if err := n.checkRemovable(r, m); err != nil {
 				return err
 			}
 		}
@@ -248,28 +248,30 @@ func (n *Node) change(ctx context.Context, f func(*raftwire.Raft) error) error {
 // madeKey is the key of what change says about a request.
 type madeKey struct{}
 
-// requestWithin bounds a change that an operator requests.
-const requestWithin = 15 * time.Second
+// requestTimeout bounds a change that an operator requests.
+const requestTimeout = 15 * time.Second
 
 // connected reports whether a node is this one or is connected to it.
 func (n *Node) connected(node string) bool {
 	return node == n.cfg.Node || n.peers.Stats().Connected[node]
 }
 
-// answerWithin is how long a node may take to prove that it runs.
-const answerWithin = time.Second
+// answerTimeout is how long a node may take to prove that it runs.
+const answerTimeout = time.Second
 
 // answers asks a node whether it runs.
 func (n *Node) answers(node string) bool { return n.answering(node)[node] }
 
-// answering asks nodes whether they run, all at the same time. An open connection is no proof, because
+// answering asks nodes whether they run, all at the same time. An open connection is not a proof, because
 // it may outlive the process at its other end by some seconds.
 func (n *Node) answering(nodes ...string) map[string]bool {
 	type answer struct {
 		node string
 		runs bool
 	}
-	runs, answers, asked := make(map[string]bool), make(chan answer, len(nodes)), 0
+	runs := make(map[string]bool)
+	answers := make(chan answer, len(nodes))
+	asked := 0
 	for _, node := range nodes {
 		if node == n.cfg.Node || !n.connected(node) {
 			runs[node] = node == n.cfg.Node
@@ -282,7 +284,7 @@ func (n *Node) answering(nodes ...string) map[string]bool {
 	if asked == 0 {
 		return runs
 	}
-	timer := n.deps.Clocks.Mono.NewTimer(answerWithin)
+	timer := n.deps.Clocks.Mono.NewTimer(answerTimeout)
 	defer timer.Stop()
 	for range asked {
 		select {
@@ -309,11 +311,11 @@ func (n *Node) ListMembers() *lockstepv1.MemberList {
 	return list
 }
 
-// ChangeMember implements serve.Members. It does not end when the client leaves, because the change goes on. The client
+// ChangeMember implements serve.Members. It does not end when the client leaves, because the change continues. The client
 // may have gone to another node, and repeat its request there. Whoever waits to the end knows which of the two requests
 // made the change.
 func (n *Node) ChangeMember(c *lockstepv1.ChangeMember) (made bool, err error) {
-	ctx, cancel := n.timeout(requestWithin)
+	ctx, cancel := n.timeout(requestTimeout)
 	defer cancel()
 	err = n.changeMember(context.WithValue(ctx, madeKey{}, &made), c)
 	if over := (handedOverError{}); c.GetChange() == lockstepv1.ChangeMember_CHANGE_TRANSFER && errors.As(err, &over) {

@@ -42,14 +42,14 @@ type Deps struct {
 	Applied replica.Sink
 	// Certificates, if not nil, returns the certificates that the network uses. The node only reports them.
 	Certificates func() *lockstepv1.Certificates
-	// DiskFree, if not nil, returns how many bytes the node's disk still takes. The node only reports it.
+	// DiskFree, if not nil, returns the free space on the node's disk, in bytes. The node only reports it.
 	DiskFree func() uint64
 	// Observer, if not nil, receives what this node does as leader, for metrics.
 	Observer Observer
 	// Audit, if not nil, is the node's audit log. The node does not close it.
 	Audit audit.Log
 	// Bug, if not nil, is called when a bug kept the node from answering a request. The node logs and counts it, and
-	// goes on. Tests and the simulator fail there.
+	// continues. Tests and the simulator fail there.
 	Bug func(what string)
 	// Halt stops the process at once, because it cannot continue safely: a store failed, or the log
 	// holds an entry that this program cannot apply. It does not return. If the disk is to blame, the reason is a
@@ -173,7 +173,7 @@ func (n *Node) Healthy() error {
 }
 
 // Ready returns nil if the node can serve clients: it serves as leader, or knows a leader to relay to. After a start, it has
-// caught up, too: whoever restarts the nodes one by one goes on to the next one then.
+// caught up, too: a rolling restart may then continue with the next node.
 func (n *Node) Ready() error {
 	if err := n.Healthy(); err != nil {
 		return err

@@ -19,9 +19,9 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// lookAtMembers is how often the node looks for members that joined or left, and updates its
+// memberCheckInterval is how often the node looks for members that joined or left, and updates its
 // connections.
-const lookAtMembers = 500 * time.Millisecond
+const memberCheckInterval = 500 * time.Millisecond
 
 // Run opens Raft, serves until ctx ends, and stops cleanly: it transfers leadership, and requests
 // in progress either finish or get an unknown outcome. If the cause of ctx is ErrAborted, it stops
@@ -142,13 +142,13 @@ func (n *Node) timeout(d time.Duration) (context.Context, context.CancelFunc) {
 // followMembers keeps this node connected to the members of the latest configuration. Before the
 // first configuration exists, it uses Config.Members.
 func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) {
-	pace := pace{node: n, raft: raft, every: lookAtMembers, hurry: raft.MembersSettled()}
+	pace := poller{node: n, raft: raft, interval: memberCheckInterval, wake: raft.MembersSettled()}
 	var known map[string]string
 	var leftOut string
 	for {
 		now := n.members(raft)
 		if !maps.Equal(now, known) {
-			if at := now[n.cfg.Node]; at != "" && at != n.cfg.Address && !anywhere(n.cfg.Address) {
+			if at := now[n.cfg.Node]; at != "" && at != n.cfg.Address && !isWildcard(n.cfg.Address) {
 				n.deps.Logger.Warn("the cluster expects this node at another address: start it there, or run `lockstep members set-address`",
 					"expected", at, "advertised", n.cfg.Address)
 			}
@@ -167,8 +167,8 @@ func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) {
 	}
 }
 
-// anywhere reports whether an address stands for all addresses of a machine.
-func anywhere(address string) bool {
+// isWildcard reports whether an address stands for all addresses of a machine.
+func isWildcard(address string) bool {
 	return strings.HasPrefix(address, "0.0.0.0:") || strings.HasPrefix(address, "[::]:") || strings.HasPrefix(address, ":")
 }
 
@@ -178,7 +178,7 @@ func (n *Node) members(raft *raftwire.Raft) map[string]string {
 		return n.cfg.Members
 	}
 	addresses := make(map[string]string, len(members))
-	maps.Copy(addresses, n.identity.Load().Rivals())             // they say whether the cluster goes on elsewhere, too
+	maps.Copy(addresses, n.identity.Load().Rivals())             // they say whether the cluster continues elsewhere, too
 	for _, m := range slices.Concat(raft.Committed(), members) { // a removed node may be needed until the change is committed
 		addresses[m.Node] = m.Address
 	}

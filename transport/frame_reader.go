@@ -52,7 +52,9 @@ func (f *FrameReader) SetMeter(m Meter) { f.meter = m }
 
 // Drop drops the reader's buffer. The reader must not be used afterwards.
 func (f *FrameReader) Drop() {
-	f.buf, f.start, f.end = nil, 0, 0
+	f.buf = nil
+	f.start = 0
+	f.end = 0
 	f.shrunk()
 }
 
@@ -231,7 +233,9 @@ func (f *FrameReader) shrunk() {
 // after one large frame.
 func (f *FrameReader) shrink() {
 	if len(f.buf) > keptBuffer && f.start == f.end && (f.smallFrames >= smallFramesBeforeShrink || f.meter != nil) {
-		f.buf, f.start, f.end = make([]byte, readAhead), 0, 0
+		f.buf = make([]byte, readAhead)
+		f.start = 0
+		f.end = 0
 		f.shrunk()
 	}
 }

@@ -18,7 +18,7 @@ import (
 type FrameWriter struct {
 	dst   io.Writer
 	limit int
-	// pool runs task, which is run, whenever there is work. ownPool says that it has no other writers.
+	// pool runs task, the method value of run, whenever there is work. ownPool is set if no other writer uses the pool.
 	pool    *WorkerPool
 	ownPool bool
 	task    func()
@@ -37,7 +37,7 @@ type FrameWriter struct {
 	running bool
 	// smallWrites counts consecutive writes for which the buffer was far too large.
 	smallWrites int
-	// held is told by how many the bytes that are pending or being written grow or shrink.
+	// held is called with each change in the number of bytes that are pending or being written.
 	held func(change int)
 }
 

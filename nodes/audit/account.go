@@ -12,7 +12,7 @@ var rare = []Action{Revoking, Revoked, Broken, PolicySet, RightsSet, MembersChan
 // Use stands for all actions that are not rare.
 const Use Action = "use"
 
-// Account is whose share of the audit log a record uses. A principal has one account for its everyday use of locks, and
+// Account identifies the share of the audit log that a record is charged to. A principal has one account for its everyday use of locks, and
 // one for each rare action. So it can displace records about itself only with many of the same kind, and no records about
 // others. The records of a lock that an operator takes away belong to the operator.
 type Account struct {
@@ -24,7 +24,7 @@ type Account struct {
 // Account returns the account of a record.
 func (r *Record) Account() Account { return accountOf(r.Action, r.Principal, r.By) }
 
-// AccountOf returns the account of a line, with the principal as the line spells it. If the line is a Gap, it is the
+// AccountOf returns the account of a line, with the principal in its JSON-escaped form. If the line is a Gap, it is the
 // account of what is missing, and empty if everything is.
 func AccountOf(line []byte) (a Account, gap bool) {
 	action, principal := Action(field(line, `"action":"`)), string(field(line, `"principal":"`))
@@ -42,7 +42,7 @@ func accountOf(action Action, principal, by string) Account {
 	return a
 }
 
-// field returns the text after a key such as `"path":"`, as the line spells it. No text of a client can look like a key,
+// field returns the text after a key such as `"path":"`, in its JSON-escaped form. No string from a client can look like a key,
 // because its quotation marks are escaped.
 func field(line []byte, key string) []byte {
 	// A search that begins with a quotation mark takes twice as long, because a line has so many.

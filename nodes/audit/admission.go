@@ -12,7 +12,7 @@ import (
 
 const (
 	// MaxPending bounds the events that wait to be written. Of those after the first free ones, each account has a
-	// share, so others always find room.
+	// share, so others are never crowded out.
 	MaxPending = 1 << 16
 	free       = MaxPending / 2
 )
@@ -26,7 +26,7 @@ const (
 // gapPause is the shortest time between two gaps of one account.
 const gapPause = time.Second
 
-// admission decides which records have room, and counts the others.
+// admission decides which records are buffered, and counts the others.
 type admission struct {
 	// shares counts the events of each account after the free ones.
 	shares map[Account]int64

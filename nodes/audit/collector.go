@@ -30,7 +30,7 @@ type Collector struct {
 	written, applied Position
 
 	mu sync.Mutex
-	// epoch is that of the replica's state.
+	// epoch is the epoch of the replica's state.
 	epoch uint64
 	// pending holds count items. All chunks except the last are full. spare holds empty ones.
 	pending [][]item
@@ -71,8 +71,8 @@ type item struct {
 }
 
 // NewCollector returns a Collector for a node whose log ends with the record at last. through is the last
-// entry that the node is known to have applied. Both are zero for a new log. epoch is that of the node's
-// data. wall returns the time of day.
+// entry that the node is known to have applied. Both are zero for a new log. epoch is the epoch of the
+// node's data. wall returns the time of day.
 func NewCollector(node string, epoch uint64, last, through Position, wall func() time.Time) *Collector {
 	c := &Collector{node: node, wall: wall, wake: make(chan struct{}, 1), written: last, applied: through, local: last}
 	c.admission = admission{shares: map[Account]int64{}, refused: map[Account]time.Time{}, gaps: map[Account]*Record{}}
@@ -82,7 +82,9 @@ func NewCollector(node string, epoch uint64, last, through Position, wall func()
 
 // enter begins or continues the records of an epoch.
 func (c *Collector) enter(epoch uint64) {
-	c.epoch, c.seen, c.through = epoch, engine.Position{}, 0
+	c.epoch = epoch
+	c.seen = engine.Position{}
+	c.through = 0
 	if c.applied.Epoch == epoch {
 		c.through = c.applied.Index
 	}
@@ -160,10 +162,19 @@ func (c *Collector) Applied(e *engine.Engine, a *replica.Applied) {
 			continue
 		}
 		it := c.next()
-		it.kind, it.mode, it.reason = ev.Kind, ev.Mode, ev.Reason
-		it.index, it.n, it.at = ev.Position.Index, ev.Position.N, at
-		it.path, it.session, it.token, it.previous = ev.Path, ev.Session, ev.Token, ev.Previous
-		it.client, it.revoker, it.relay = ev.Client, by, a.Relays[ev.Command]
+		it.kind = ev.Kind
+		it.mode = ev.Mode
+		it.reason = ev.Reason
+		it.index = ev.Position.Index
+		it.n = ev.Position.N
+		it.at = at
+		it.path = ev.Path
+		it.session = ev.Session
+		it.token = ev.Token
+		it.previous = ev.Previous
+		it.client = ev.Client
+		it.revoker = by
+		it.relay = a.Relays[ev.Command]
 		switch ev.Kind { //nolint:exhaustive // the others have nothing else to record
 		case engine.EventGranted, engine.EventConverted:
 			if ev.Waiter != 0 {
@@ -269,14 +280,16 @@ func (c *Collector) Note(r Record) {
 			delete(c.admission.gaps, account)
 		}
 	}
-	r.Path, r.Client, r.Reason = clip(r.Path), clip(r.Client), clip(r.Reason)
+	r.Path = clip(r.Path)
+	r.Client = clip(r.Client)
+	r.Reason = clip(r.Reason)
 	r.Host = cmp.Or(r.Host, hostOf(r.Client))
 	if c.admit(account, c.through) {
 		c.put(&r)
 	}
 }
 
-// maxText bounds texts that no other check has bounded, such as the names in a refused certificate.
+// maxText bounds strings that no other check has bounded, such as the names in a refused certificate.
 const maxText = 512
 
 func clip(text string) string {
@@ -292,7 +305,9 @@ func (c *Collector) put(r *Record) {
 	if c.local.Node != "" && c.local.Epoch == next.Epoch && c.local.Index == next.Index {
 		next.N = c.local.N + 1
 	}
-	c.local, r.Position, r.Time = next, next, stamp(c.wall())
+	c.local = next
+	r.Position = next
+	r.Time = stamp(c.wall())
 	c.next().record = r
 }
 
@@ -316,7 +331,7 @@ func before(epoch, index uint64) Position {
 	return Position{Epoch: epoch, Index: index - min(index, 1)}
 }
 
-// admit reports whether another record has room, and wakes who writes them. Otherwise it counts the record.
+// admit reports whether another record fits into the buffer, and wakes the writer. Otherwise it counts the record.
 func (c *Collector) admit(a Account, index uint64) bool {
 	if !c.admission.fits(a, c.count) {
 		c.admission.leaveOut(a, before(c.epoch, index), c.wall())
@@ -331,7 +346,7 @@ func (c *Collector) admit(a Account, index uint64) bool {
 	return true
 }
 
-// Dropped returns how many records had no room since the process began.
+// Dropped returns how many records were dropped since the process started.
 func (c *Collector) Dropped() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -341,7 +356,7 @@ func (c *Collector) Dropped() uint64 {
 // Wake returns a channel that receives a value when there is something to take.
 func (c *Collector) Wake() <-chan struct{} { return c.wake }
 
-// Batch is what a Collector has collected.
+// Batch holds collected events.
 type Batch struct {
 	chunks [][]item
 	count  int

@@ -8,25 +8,27 @@ import (
 // AppendLine appends the record as one line of JSON. The line has no character that could control a terminal.
 func AppendLine(dst []byte, r *Record) []byte { return new(Encoder).AppendLine(dst, r) }
 
-// Encoder writes one line after the other, and spells only once what they repeat. The zero Encoder is ready for use.
+// Encoder encodes records as lines, and caches the fields that consecutive lines repeat. The zero Encoder is ready for use.
 type Encoder struct {
-	// when is the spelling of at, and who that of principal, host and client.
+	// when is the encoding of at. who is the encoding of principal, host and client.
 	at                      time.Time
 	principal, host, client string
 	when, who               lineBuffer
 }
 
-// AppendLine is like the function of this name. Every node writes two lines for each lock, so it spells them out. It writes the
+// AppendLine is like the function of this name. Every node writes two lines for each lock, so it avoids reflection. It writes the
 // same bytes as encode.
 func (s *Encoder) AppendLine(dst []byte, r *Record) []byte {
 	if r.Lost != 0 || r.Of != "" || r.After != nil || !r.Since.IsZero() {
 		return encode(dst, r)
 	}
-	if s.when == nil || r.Time != s.at { // not Equal: another zone has another spelling
+	if s.when == nil || r.Time != s.at { // not Equal: another zone has another encoding
 		s.at, s.when = r.Time, r.Time.AppendFormat(append(s.when[:0], `{"time":"`...), time.RFC3339Nano)
 	}
 	if r.Principal != s.principal || r.Host != s.host || r.Client != s.client {
-		s.principal, s.host, s.client = r.Principal, r.Host, r.Client
+		s.principal = r.Principal
+		s.host = r.Host
+		s.client = r.Client
 		s.who = s.who[:0].anyText(`,"principal":`, r.Principal).anyText(`,"host":`, r.Host).anyText(`,"client":`, r.Client)
 	}
 	l := lineBuffer(append(dst, s.when...)).text(`","action":`, string(r.Action)).anyText(`,"path":`, r.Path)

@@ -77,7 +77,7 @@ func (q *Query) Concerns(of Action, principal string) bool {
 	return of != Use || principal == "" || q.Principal == "" || q.Principal == principal
 }
 
-// Keys returns texts that every selected line is found by, as Scanner.Keys yields them.
+// Keys returns the index keys that every matching line has, as Scanner.Keys yields them.
 func (q *Query) Keys() (keys [][]byte) {
 	for _, text := range []string{q.Prefix, q.Principal} {
 		if text != "" && text != "/" {
@@ -110,7 +110,7 @@ func (q *Query) filter() filter {
 	return f
 }
 
-// someActions is up to how many actions it is faster to look for each than to read all lines.
+// someActions is the largest number of actions for which searching for each is faster than reading all lines.
 const someActions = 8
 
 // mayMatchIn reports whether a text may have a line that mayMatch. It is many times faster than looking at each.

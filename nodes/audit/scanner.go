@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Scanner holds what an index needs of a line. It reads one line after the other, and allocates nothing for what they repeat.
+// Scanner extracts the indexed fields of a line. It does not allocate for fields that consecutive lines repeat.
 type Scanner struct {
-	// Account has the principal as the line spells it. If the line is a Gap, it is the account of what is missing, and empty if
+	// Account has the principal in its JSON-escaped form. If the line is a Gap, it is the account of what is missing, and empty if
 	// everything is.
 	Account Account
 	Gap     bool
@@ -20,7 +20,7 @@ type Scanner struct {
 	lastParent []byte
 }
 
-// Scan skims a line, which must not change while the Scanner is in use.
+// Scan reads a line, which must not change while the Scanner is in use.
 func (s *Scanner) Scan(line []byte) {
 	rest := line
 	next := func(key string) []byte {
@@ -37,10 +37,16 @@ func (s *Scanner) Scan(line []byte) {
 		s.stamp = stamp
 		s.Time, _ = time.Parse(time.RFC3339Nano, string(stamp))
 	}
-	action, path, principal := next(`"action":"`), next(`"path":"`), next(`"principal":"`)
+	action := next(`"action":"`)
+	path := next(`"path":"`)
+	principal := next(`"principal":"`)
 	by := field(rest, `"by":"`)
 	s.repeats = len(action) > 0 && bytes.Equal(action, s.action) && bytes.Equal(principal, s.principal) && bytes.Equal(by, s.by)
-	s.action, s.principal, s.by, s.path, s.lastParent = action, principal, by, path, parent(s.path)
+	s.lastParent = parent(s.path)
+	s.action = action
+	s.principal = principal
+	s.by = by
+	s.path = path
 	s.Gap = Action(action) == Gap
 	switch {
 	case s.Gap:
@@ -50,8 +56,8 @@ func (s *Scanner) Scan(line []byte) {
 	}
 }
 
-// Keys yields what the line is found by, as the line spells it: its action, its path and those above it, its principal and
-// its operator. It may leave out what the previous line is found by, too.
+// Keys yields the line's index keys, JSON-escaped: its action, its path and those above it, its principal and
+// its operator. It may omit keys that the previous line also had.
 func (s *Scanner) Keys(yield func([]byte)) {
 	for _, text := range [...][]byte{s.action, s.principal, s.by} {
 		if len(text) > 0 && !s.repeats {

@@ -108,7 +108,9 @@ func (s *search) miss(m Span) {
 		return
 	}
 	later := &s.found.Missing[same]
-	later.After, later.Since, later.Lost = m.After, m.Since, later.Lost+m.Lost
+	later.After = m.After
+	later.Since = m.Since
+	later.Lost = later.Lost + m.Lost
 }
 
 // First returns the first record in the lines of a part, or a zero Record.

@@ -54,7 +54,10 @@ func (t *Translator) record(ev *item) Record {
 		if ev.client.Label != t.label {
 			t.label, t.host = ev.client.Label, hostOf(ev.client.Label)
 		}
-		r.Principal, r.Client, r.Host, r.Lease = ev.client.Principal, t.label, t.host, ev.client.Lease
+		r.Principal = ev.client.Principal
+		r.Client = t.label
+		r.Host = t.host
+		r.Lease = ev.client.Lease
 	}
 	if ev.reason != 0 && ev.reason != engine.EndReleased {
 		r.Reason = ev.reason.String()
@@ -101,7 +104,7 @@ func (t *Translator) ended(r *Record, ev *item) {
 	r.caused(by)
 }
 
-// dropped reports whether a grant has ended as KeyDropped. Only who changes a key revokes without a session.
+// dropped reports whether a grant has ended as KeyDropped. Only a change of a key revokes without a session.
 func dropped(holder *engine.Client, by *engine.Revoker) bool {
 	return by != nil && by.Lease && by.Principal == holder.Principal
 }

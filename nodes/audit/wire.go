@@ -37,7 +37,7 @@ func FromRequest(m *lockstepv1.ListHistory) (Query, error) {
 	return q, nil
 }
 
-// Answer translates what was found.
+// Answer translates a search result.
 func Answer(f *Found) *lockstepv1.History {
 	m := &lockstepv1.History{Next: position(f.Next)}
 	for i := range f.Hits {

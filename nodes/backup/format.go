@@ -34,8 +34,8 @@ const (
 )
 
 var (
-	// ErrForeign is returned for a file that is no backup.
-	ErrForeign = errors.New("this is no backup of Lockstep")
+	// ErrForeign is returned for a file that is not a backup.
+	ErrForeign = errors.New("not a Lockstep backup")
 	// ErrVersion is returned for a file whose format is older or newer than this program supports.
 	ErrVersion = errors.New("unsupported backup format")
 	// ErrDamaged is returned for a file whose contents are not what was written, or that ends early.
@@ -62,7 +62,7 @@ type Header struct {
 	// contains everything that the cluster had acknowledged when the backup began.
 	Offline bool     `json:"offline,omitempty"`
 	Members []Member `json:"members"`
-	// The numbers of things that the state contains.
+	// These count the contents of the state.
 	Sessions uint64 `json:"sessions"`
 	Leases   uint64 `json:"leases,omitempty"`
 	Locks    uint64 `json:"locks"`
@@ -77,11 +77,17 @@ type Member struct {
 	Voter   bool   `json:"voter"`
 }
 
-// Describe fills in what a state says about itself.
+// Describe fills in the fields that come from the state.
 func (h *Header) Describe(v *engine.View) {
 	c := v.Counts()
-	h.Epoch, h.LogTime, h.LastToken = v.Epoch(), int64(v.Time()), uint64(v.LastToken())
-	h.Sessions, h.Leases, h.Locks, h.Grants, h.Values = c.Sessions, c.Leases, c.Locks, c.Grants, c.Values
+	h.Epoch = v.Epoch()
+	h.LogTime = int64(v.Time())
+	h.LastToken = uint64(v.LastToken())
+	h.Sessions = c.Sessions
+	h.Leases = c.Leases
+	h.Locks = c.Locks
+	h.Grants = c.Grants
+	h.Values = c.Values
 }
 
 // Write writes a backup.

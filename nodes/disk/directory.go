@@ -66,7 +66,7 @@ func (d *Directory) fill(cfg Config, logger *slog.Logger, vfs types.VFS) (err er
 		return fmt.Errorf("disk: %w", err)
 	}
 	logs := filepath.Join(cfg.Directory, logDir)
-	if err := settleFile(filepath.Join(logs, metadb.FileName)); err != nil {
+	if err := resyncFile(filepath.Join(logs, metadb.FileName)); err != nil {
 		return fmt.Errorf("disk: settle %s: %w", metadb.FileName, err)
 	}
 	d.stores, err = stores.Open(stores.Config{

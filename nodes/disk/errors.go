@@ -12,7 +12,7 @@ var (
 	// ErrLocked is returned by Open when another process has the directory open.
 	ErrLocked = errors.New("disk: directory is in use by another process")
 	// ErrForeign is returned by Open for a directory of another cluster, node or epoch.
-	ErrForeign = errors.New("disk: directory belongs to somebody else")
+	ErrForeign = errors.New("disk: directory belongs to another node or cluster")
 	// ErrFormat is returned by Open and ReadIdentity for a directory whose format is older or newer than this program supports.
 	ErrFormat = errors.New("disk: unsupported data format")
 	// ErrDamaged is returned by Open for a directory, and by snapshot stores for a file, whose

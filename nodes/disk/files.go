@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// settleFile writes the contents of a file again and syncs it. A process that was killed before its
+// resyncFile writes the contents of a file again and syncs it. A process that was killed before its
 // sync, or whose sync failed, may have left contents that only appear to be durable. A missing file
-// is no error.
-func settleFile(path string) error {
+// is not an error.
+func resyncFile(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

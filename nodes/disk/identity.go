@@ -73,7 +73,7 @@ func ReadIdentity(directory string) (Identity, error) {
 func claim(directory string, want Identity) (Identity, error) {
 	have, err := ReadIdentity(directory)
 	if errors.Is(err, fs.ErrNotExist) {
-		return found(directory, want)
+		return writeIdentity(directory, want)
 	}
 	if err != nil {
 		return Identity{}, err
@@ -87,8 +87,8 @@ func claim(directory string, want Identity) (Identity, error) {
 	return have, nil
 }
 
-// found writes the identity of a new directory.
-func found(directory string, identity Identity) (Identity, error) {
+// writeIdentity writes the identity of a new directory.
+func writeIdentity(directory string, identity Identity) (Identity, error) {
 	if begun(directory) { // an empty node could form a new cluster, with old tokens
 		return Identity{}, fmt.Errorf("%w: a restore or recovery of %s is running, or was interrupted: run the same command again; "+
 			"to start with an empty disk instead, remove the directory",

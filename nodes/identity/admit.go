@@ -9,21 +9,21 @@ import (
 
 // Admit decides from a node's introduction whether the connection to it may be used. It returns nil
 // if so.
-func (k *Keeper) Admit(node string, said *lockstepv1.Introduction) *lockstepv1.Problem {
+func (k *Keeper) Admit(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.belongs() {
-		k.heard[node] = said // others form the cluster, too
+		k.heard[node] = intro // others form the cluster, too
 	}
-	about, problem := k.judge(node, said)
+	about, problem := k.judge(node, intro)
 	if problem == nil {
-		about, problem = node, k.remember(node, said)
+		about, problem = node, k.remember(node, intro)
 	}
 	k.agreed[node] = problem == nil
 	if problem == nil {
-		k.heard[node], k.expelled = said, ""
+		k.heard[node], k.expelled = intro, ""
 		if k.ready {
-			k.recall(node, said.GetMemory())
+			k.checkRollback(node, intro.GetMemory())
 		}
 	}
 	switch {
@@ -40,39 +40,39 @@ func (k *Keeper) Admit(node string, said *lockstepv1.Introduction) *lockstepv1.P
 
 // judge compares the clusters that the two disks belong to. If there is a problem, about names the
 // node that has it. k.mu is held.
-func (k *Keeper) judge(node string, said *lockstepv1.Introduction) (about string, _ *lockstepv1.Problem) {
-	theirs, mine := said.GetClusterId(), k.record.Cluster
+func (k *Keeper) judge(node string, intro *lockstepv1.Introduction) (about string, _ *lockstepv1.Problem) {
+	theirs, mine := intro.GetClusterId(), k.record.Cluster
 	switch {
 	case !k.belongs():
-		return k.cfg.Node, k.join(node, said)
-	case theirs == "", theirs == mine && said.GetLastIndex() == 0:
-		return node, k.newcomer(node, said)
+		return k.cfg.Node, k.join(node, intro)
+	case theirs == "", theirs == mine && intro.GetLastIndex() == 0:
+		return node, k.newcomer(node, intro)
 	case theirs == mine:
-		return k.returning(node, said)
+		return k.returning(node, intro)
 	default:
-		k.yield(node, said)
-		return k.cfg.Node, k.foreign(node, said)
+		k.yield(node, intro)
+		return k.cfg.Node, k.foreign(node, intro)
 	}
 }
 
 // returning decides about a disk of the same cluster that has data. The node must be a member. If another disk has
 // replaced its own, the newer of the two configurations decides.
-func (k *Keeper) returning(node string, said *lockstepv1.Introduction) (about string, _ *lockstepv1.Problem) {
-	newer, members := compare(said, k.own()), k.roster()
+func (k *Keeper) returning(node string, intro *lockstepv1.Introduction) (about string, _ *lockstepv1.Problem) {
+	newer, members := compare(intro, k.own()), k.roster()
 	switch {
-	case find(members, node) == nil && newer > 0 && find(said.GetMembers(), node) != nil:
+	case find(members, node) == nil && newer > 0 && find(intro.GetMembers(), node) != nil:
 		return node, k.unknown(node)
 	case find(members, node) == nil:
 		probe.Reached(probe.IdentityExpelled)
 		return node, expelled(node, k.cfg.Cluster)
-	case newer < 0 && !mayHave(members, node, said.GetDisk()):
+	case newer < 0 && !mayHave(members, node, intro.GetDisk()):
 		return node, replaced(node, k.cfg.Cluster)
-	case newer >= 0 && !said.GetUnsettled() && find(said.GetMembers(), k.cfg.Node) == nil:
+	case newer >= 0 && !intro.GetUnsettled() && find(intro.GetMembers(), k.cfg.Node) == nil:
 		why := expelled(k.cfg.Node, k.cfg.Cluster)
 		k.expelled = why.GetDetail()
 		return k.cfg.Node, why
-	case find(said.GetMembers(), k.cfg.Node) == nil: // it cannot know yet
-	case newer > 0 && !mayHave(said.GetMembers(), k.cfg.Node, k.record.Disk):
+	case find(intro.GetMembers(), k.cfg.Node) == nil: // it cannot know yet
+	case newer > 0 && !mayHave(intro.GetMembers(), k.cfg.Node, k.record.Disk):
 		if k.deps.Raft.LastIndex() == 0 {
 			return k.cfg.Node, notYet("%s has joined cluster %q with a new disk, which %s has not heard of yet", k.cfg.Node, k.cfg.Cluster, node)
 		}
@@ -82,21 +82,21 @@ func (k *Keeper) returning(node string, said *lockstepv1.Introduction) (about st
 }
 
 // newcomer decides about a disk without data. It may join if the configuration lists it.
-func (k *Keeper) newcomer(node string, said *lockstepv1.Introduction) *lockstepv1.Problem {
+func (k *Keeper) newcomer(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem {
 	members := k.roster()
 	if len(members) == 0 {
 		return notYet("%s has just joined the cluster itself and does not know its members yet", k.cfg.Node)
 	}
-	if refused := k.welcome(node, said.GetDisk(), members); refused != nil || k.ahead == nil && k.deps.Raft.Agreed() {
+	if refused := k.checkEmptyDisk(node, intro.GetDisk(), members); refused != nil || k.ahead == nil && k.deps.Raft.Agreed() {
 		return refused
 	}
 	return notYet("%s does not know yet whether the cluster has agreed to the latest change of its members", k.cfg.Node)
 }
 
-// welcome returns why a node with an empty disk may not join a cluster with these members, or nil
-// if it may. A voter whose disk ID is unknown voted with a different disk, before configurations
-// recorded disk IDs.
-func (k *Keeper) welcome(node, disk string, members []*lockstepv1.DiskMember) *lockstepv1.Problem {
+// checkEmptyDisk returns why a node with an empty disk may not join a cluster with these members, or nil
+// if it may. A voter whose disk ID is unknown may have voted with a different
+// disk.
+func (k *Keeper) checkEmptyDisk(node, disk string, members []*lockstepv1.DiskMember) *lockstepv1.Problem {
 	for _, m := range members {
 		switch {
 		case m.GetNode() != node:
@@ -107,28 +107,28 @@ func (k *Keeper) welcome(node, disk string, members []*lockstepv1.DiskMember) *l
 		probe.Reached(probe.IdentityWiped)
 		return wiped(node, k.cfg.Cluster)
 	}
-	return stranger(node, k.cfg.Cluster, members)
+	return notAMember(node, k.cfg.Cluster, members)
 }
 
 // join decides for a disk that does not belong to a cluster yet.
-func (k *Keeper) join(node string, said *lockstepv1.Introduction) *lockstepv1.Problem {
-	if said.GetClusterId() == "" || said.GetForming() {
+func (k *Keeper) join(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem {
+	if intro.GetClusterId() == "" || intro.GetForming() {
 		return k.form()
 	}
 	if k.record.Cluster != "" {
-		if said.GetClusterId() != k.record.Cluster || !slices.ContainsFunc(k.record.Charter, func(m member) bool { return m.Node == node }) {
-			return k.foreign(node, said)
+		if intro.GetClusterId() != k.record.Cluster || !slices.ContainsFunc(k.record.Charter, func(m member) bool { return m.Node == node }) {
+			return k.foreign(node, intro)
 		}
-		return k.found() // the other members have completed the formation
+		return k.bootstrap() // the other members have completed the formation
 	}
-	if refused := k.invited(node, said); refused != nil {
+	if refused := k.invited(node, intro); refused != nil {
 		return refused
 	}
-	if k.ahead == nil || k.ahead.cluster != said.GetClusterId() || find(k.ahead.members, node) == nil {
+	if k.ahead == nil || k.ahead.cluster != intro.GetClusterId() || find(k.ahead.members, node) == nil {
 		return notYet("%s joins cluster %q as soon as a majority of its voters says so, and not only %s", k.cfg.Node, k.cfg.Cluster, node)
 	}
 	probe.Reached(probe.IdentityJoined)
-	k.record.Cluster = said.GetClusterId()
+	k.record.Cluster = intro.GetClusterId()
 	save(k.deps.Raft, recordKey, k.record)
 	k.deps.Logger.Info("this node joins a cluster", "cluster", k.cfg.Cluster, "cluster_id", k.record.Cluster, "through", node)
 	return nil

@@ -34,16 +34,16 @@ func (k *Keeper) form() *lockstepv1.Problem {
 		if m.Node == k.cfg.Node {
 			continue
 		}
-		said := k.heard[m.Node]
-		if said == nil {
+		intro := k.heard[m.Node]
+		if intro == nil {
 			missing = append(missing, m.Node)
 			continue
 		}
-		if !sameList(said.GetMembers(), mine) {
+		if !sameList(intro.GetMembers(), mine) {
 			return problem("%s and %s do not agree on the members of the new cluster %q: %s has %s, %s has %s; give all of them the same list",
-				k.cfg.Node, m.Node, k.cfg.Cluster, k.cfg.Node, written(k.members()), m.Node, written(said.GetMembers()))
+				k.cfg.Node, m.Node, k.cfg.Cluster, k.cfg.Node, formatMembers(k.members()), m.Node, formatMembers(intro.GetMembers()))
 		}
-		charter[i].Disk = said.GetDisk()
+		charter[i].Disk = intro.GetDisk()
 	}
 	if len(missing) > 0 {
 		return notYet("%s waits for %s, to form the new cluster %q with them: all members have to run, and reach each other",
@@ -60,11 +60,11 @@ func (k *Keeper) form() *lockstepv1.Problem {
 // node as a member although this node's member list does not name it.
 func (k *Keeper) takenAlready() *lockstepv1.Problem {
 	for _, node := range slices.Sorted(maps.Keys(k.heard)) {
-		said := k.heard[node]
-		if said.GetClusterId() == "" || said.GetForming() || said.GetClusterId() == k.record.Cluster {
+		intro := k.heard[node]
+		if intro.GetClusterId() == "" || intro.GetForming() || intro.GetClusterId() == k.record.Cluster {
 			continue
 		}
-		if refused := k.invited(node, said); refused != nil {
+		if refused := k.invited(node, intro); refused != nil {
 			return refused
 		}
 		return notYet("%s joins cluster %q as soon as it is connected to %s again", k.cfg.Node, k.cfg.Cluster, node)
@@ -101,7 +101,7 @@ func (k *Keeper) agree(charter []member) *lockstepv1.Problem {
 	if len(undecided) > 0 {
 		return notYet("%s is forming the new cluster %q and waits for %s to agree", k.cfg.Node, k.cfg.Cluster, strings.Join(undecided, ", "))
 	}
-	return k.found()
+	return k.bootstrap()
 }
 
 func sameList(theirs []*lockstepv1.DiskMember, mine []member) bool {
@@ -110,8 +110,8 @@ func sameList(theirs []*lockstepv1.DiskMember, mine []member) bool {
 	})
 }
 
-// written formats a member list as in a configuration file.
-func written(members []*lockstepv1.DiskMember) string {
+// formatMembers formats a member list as in a configuration file.
+func formatMembers(members []*lockstepv1.DiskMember) string {
 	if len(members) == 0 {
 		return "none"
 	}

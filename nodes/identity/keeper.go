@@ -18,9 +18,9 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-// patience is how long a new process waits for all voters to answer. After that, a majority is
+// quorumWait is how long a new process waits for all voters to answer. After that, a majority is
 // enough to take part. The node then misses what only a silent voter remembers about its disk.
-const patience = 2 * time.Second
+const quorumWait = 2 * time.Second
 
 // remindAfter is how often the log repeats why a node does not take part.
 const remindAfter = time.Minute
@@ -91,15 +91,15 @@ type Keeper struct {
 	agreed map[string]bool
 	// ahead is nil unless this node knows that its own log is older than a change of the members.
 	ahead *ahead
-	// expelled is why other members say that this node is none any more, or "".
+	// expelled is why other members say that this node is no longer a member, or "".
 	expelled string
 	// ready is set once this node takes part in its cluster.
 	ready bool
 	// waits is the reason why the node does not take part yet.
 	waits string
-	// said holds the refusals logged since the time in since.
-	said  map[string]bool
-	since time.Time
+	// logged holds the refusals logged since the time in since.
+	logged map[string]bool
+	since  time.Time
 	// opened is the start time of this process.
 	opened time.Time
 }
@@ -204,11 +204,11 @@ func (k *Keeper) Introduce(node string) *lockstepv1.Introduction {
 }
 
 // Overhear records the introduction of a node that looked for another node and reached this one.
-func (k *Keeper) Overhear(node string, said *lockstepv1.Introduction) {
+func (k *Keeper) Overhear(node string, intro *lockstepv1.Introduction) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.belongs() {
-		k.heard[node] = said
+		k.heard[node] = intro
 		k.wait(k.form())
 	}
 }
@@ -244,13 +244,13 @@ func (k *Keeper) returned() *lockstepv1.Problem {
 	// A member may know of a later change. That must not shorten the wait.
 	others, more := k.silent(k.newest(accepted).GetMembers(), accepted)
 	silent = append(silent, others...)
-	if !enough || !more || len(silent) > 0 && k.deps.Clock.Since(k.opened) < patience {
+	if !enough || !more || len(silent) > 0 && k.deps.Clock.Since(k.opened) < quorumWait {
 		slices.Sort(silent)
 		return notYet("%s has restarted and waits for the other members to answer: %s",
 			k.cfg.Node, strings.Join(slices.Compact(silent), ", "))
 	}
 	for _, node := range slices.Sorted(maps.Keys(accepted)) {
-		k.recall(node, accepted[node].GetMemory())
+		k.checkRollback(node, accepted[node].GetMemory())
 	}
 	k.abstain(accepted)
 	k.ready, k.waits = true, ""
@@ -296,9 +296,9 @@ func (k *Keeper) Ready() bool {
 // accepted.
 func (k *Keeper) newest(accepted map[string]*lockstepv1.Introduction) *lockstepv1.Introduction {
 	newest := k.own()
-	for _, said := range accepted {
-		if compare(said, newest) > 0 {
-			newest = said
+	for _, intro := range accepted {
+		if compare(intro, newest) > 0 {
+			newest = intro
 		}
 	}
 	return newest
@@ -324,12 +324,12 @@ func (k *Keeper) silent(members []*lockstepv1.DiskMember, accepted map[string]*l
 // know of them.
 func (k *Keeper) abstain(accepted map[string]*lockstepv1.Introduction) {
 	var past raftwire.Past
-	for _, said := range accepted {
-		if said.GetTerm() <= k.deps.Raft.Term()+raftwire.MaxTermsAhead {
-			past = past.With(said.GetTerm(), said.GetLastTerm(), said.GetLastIndex())
+	for _, intro := range accepted {
+		if intro.GetTerm() <= k.deps.Raft.Term()+raftwire.MaxTermsAhead {
+			past = past.With(intro.GetTerm(), intro.GetLastTerm(), intro.GetLastIndex())
 		}
 	}
-	k.deps.Raft.Abstain(past, patience)
+	k.deps.Raft.Abstain(past, quorumWait)
 }
 
 // wait records why the node does not take part, and logs the reason if it is new.
@@ -338,7 +338,7 @@ func (k *Keeper) wait(why *lockstepv1.Problem) {
 		return
 	}
 	k.waits = why.GetDetail()
-	if !k.news(k.waits) {
+	if !k.shouldLog(k.waits) {
 		return
 	}
 	if why.GetCode() == pending {
@@ -351,7 +351,7 @@ func (k *Keeper) wait(why *lockstepv1.Problem) {
 // refused logs that this node has refused another one.
 func (k *Keeper) refused(node string, why *lockstepv1.Problem) {
 	switch {
-	case !k.news(why.GetDetail()):
+	case !k.shouldLog(why.GetDetail()):
 	case why.GetCode() == pending:
 		k.deps.Logger.Info("a node has to wait", "peer", node, "reason", why.GetDetail())
 	default:
@@ -359,17 +359,17 @@ func (k *Keeper) refused(node string, why *lockstepv1.Problem) {
 	}
 }
 
-// news reports whether line should be logged now. Other nodes retry every second, so equal lines
+// shouldLog reports whether line should be logged now. Other nodes retry every second, so equal lines
 // are suppressed for a while.
-func (k *Keeper) news(line string) bool {
+func (k *Keeper) shouldLog(line string) bool {
 	now := k.deps.Clock.Now()
 	if now.Sub(k.since) >= remindAfter {
-		k.since, k.said = now, make(map[string]bool)
+		k.since, k.logged = now, make(map[string]bool)
 	}
-	if k.said[line] {
+	if k.logged[line] {
 		return false
 	}
-	k.said[line] = true
+	k.logged[line] = true
 	return true
 }
 
@@ -394,8 +394,8 @@ func listed(servers []raftwire.Server) []*lockstepv1.DiskMember {
 	return all
 }
 
-// found writes the first configuration of the cluster, from this disk's charter.
-func (k *Keeper) found() *lockstepv1.Problem {
+// bootstrap writes the first configuration of the cluster, from this disk's charter.
+func (k *Keeper) bootstrap() *lockstepv1.Problem {
 	if err := k.deps.Raft.Bootstrap(k.record.servers()); err != nil && !errors.Is(err, raftwire.ErrHasState) {
 		return problem("%s cannot write the first configuration: %v", k.cfg.Node, err)
 	}

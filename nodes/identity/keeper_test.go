@@ -111,17 +111,17 @@ func meet(a, b *process, others ...*process) (refusedB, refusedA *lockstepv1.Pro
 }
 
 // hear returns why a node refuses another one. If the node needs witnesses, it asks the others.
-func (p *process) hear(from string, said *lockstepv1.Introduction, others ...*process) *lockstepv1.Problem {
-	if ask := p.Witnesses(from, said); ask != nil {
+func (p *process) hear(from string, intro *lockstepv1.Introduction, others ...*process) *lockstepv1.Problem {
+	if ask := p.Witnesses(from, intro); ask != nil {
 		answers := make(map[string]*lockstepv1.Introduction)
 		for _, other := range others {
 			if ask[other.node] != "" {
 				answers[other.node] = other.Introduce(p.node)
 			}
 		}
-		p.Confirm(from, said, answers)
+		p.Confirm(from, intro, answers)
 	}
-	return p.Admit(from, said)
+	return p.Admit(from, intro)
 }
 
 // formed returns three nodes that have just formed a cluster.
@@ -220,11 +220,11 @@ func TestWipedNodesDoNotMisleadEachOther(t *testing.T) {
 	assert.Contains(t, n3.Waits(), "members replace n3")
 
 	n1.disk.append(1, raftwire.Server{Node: "n1", Address: "n1:1", Voter: true}, raftwire.Server{Node: "n2", Address: "n2:1", Joining: true})
-	said := n1.Introduce("n2")
-	n2.heard["n1"] = said
+	intro := n1.Introduce("n2")
+	n2.heard["n1"] = intro
 	meet(n2, n3)
 	assert.Contains(t, n2.Waits(), "as soon as it is connected to n1 again")
-	require.Nil(t, n2.hear("n1", said))
+	require.Nil(t, n2.hear("n1", intro))
 	assert.Empty(t, n2.Waits())
 }
 
@@ -245,7 +245,7 @@ func TestOldCopyIsFoundHoweverOftenItIsStarted(t *testing.T) {
 	require.Empty(t, process.halted)
 	refused, _ := meet(n1, process)
 	assert.Contains(t, refused.GetDetail(), "members replace n3")
-	process.clock.Advance(patience)
+	process.clock.Advance(quorumWait)
 	process.Proceed()
 	assert.Contains(t, process.halted, "a process has run on the disk that the copy does not know of")
 	_, err := begin("n3", old)
@@ -278,7 +278,7 @@ func TestNodeWaitsForAllVotersButNotForEver(t *testing.T) {
 	assert.Equal(t, raftwire.Past{}.With(8, 5, 2), returned.disk.past)
 
 	returned = start(t, "n1", n1.disk)
-	returned.clock.Advance(patience)
+	returned.clock.Advance(quorumWait)
 	returned.Proceed()
 	assert.NotEmpty(t, returned.Waits(), "one of three is no majority")
 	meet(returned, n2)
@@ -304,7 +304,7 @@ func TestEmptyDiskWaitsForTheClusterToAgree(t *testing.T) {
 func TestRefusedNodesDoNotLetANodeReturn(t *testing.T) {
 	n1, _, _ := formed(t)
 	returned := start(t, "n1", n1.disk)
-	returned.clock.Advance(patience)
+	returned.clock.Advance(quorumWait)
 	for _, other := range []string{"n2", "n3"} {
 		foreign := &lockstepv1.Introduction{Disk: other, ClusterId: "another cluster", Start: 1, Process: 1}
 		require.NotNil(t, returned.Admit(other, foreign))
@@ -323,7 +323,7 @@ func TestWitnessesMayDisagreeAboutOthers(t *testing.T) {
 	n1.disk.append(2, slices.Concat(with[:1], with[2:])...)
 	back := start(t, "n3", n3.disk)
 	assert.Contains(t, back.hear("n4", n4.Introduce("n3")).GetDetail(), "does not know n4", "nobody confirms it")
-	back.clock.Advance(patience)
+	back.clock.Advance(quorumWait)
 	refused := back.hear("n4", n4.Introduce("n3"), n1)
 	assert.NotContains(t, refused.GetDetail(), "does not know")
 	assert.False(t, back.NonMember("n4"))

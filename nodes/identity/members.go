@@ -9,9 +9,9 @@ import (
 )
 
 // Only members are nodes. A node knows them from its log, which may be old: while the node was down or cut off, others
-// may have taken the place of all members that it knows. It cannot know whether a stranger that says so is right, and a
-// stranger that it trusted could replace its whole log. Therefore it asks the other voters of the configuration that
-// the stranger names. DESIGN.md says why their majority suffices.
+// may have taken the place of all members that it knows. It cannot know whether an unknown node that says so is right, and a
+// unknown node that it trusted could replace its whole log. Therefore it asks the other voters of the configuration that
+// the unknown node names. DESIGN.md says why their majority suffices.
 
 // ahead is a configuration that is newer than this node's log.
 type ahead struct {
@@ -41,14 +41,14 @@ func (k *Keeper) roster() []*lockstepv1.DiskMember {
 	return members
 }
 
-// NonMember reports whether a node is known to be no member of this node's cluster.
+// NonMember reports whether a node is known not to be a member of this node's cluster.
 func (k *Keeper) NonMember(node string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.belongs() && find(k.roster(), node) == nil
 }
 
-// LeftOut returns why this node is no member any more, or "".
+// LeftOut returns why this node is no longer a member, or "".
 func (k *Keeper) LeftOut() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -75,15 +75,15 @@ func (k *Keeper) Relays(node string) bool {
 
 // Witnesses returns the nodes, with their addresses, that this node has to ask before it can accept what another node
 // says about the members. It returns nil if that does not matter.
-func (k *Keeper) Witnesses(node string, said *lockstepv1.Introduction) map[string]string {
+func (k *Keeper) Witnesses(node string, intro *lockstepv1.Introduction) map[string]string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	members, known := said.GetMembers(), k.roster()
-	joins := k.record.Cluster == "" && said.GetClusterId() != "" && !said.GetForming()
+	members, known := intro.GetMembers(), k.roster()
+	joins := k.record.Cluster == "" && intro.GetClusterId() != "" && !intro.GetForming()
 	switch {
-	case !joins && (!k.belongs() || said.GetClusterId() != k.record.Cluster),
-		compare(said, k.own()) <= 0, find(members, node) == nil, !mayHave(members, k.cfg.Node, k.record.Disk),
-		alike(members, known) && (k.ahead == nil || k.ahead.cluster == said.GetClusterId()),
+	case !joins && (!k.belongs() || intro.GetClusterId() != k.record.Cluster),
+		compare(intro, k.own()) <= 0, find(members, node) == nil, !mayHave(members, k.cfg.Node, k.record.Disk),
+		alike(members, known) && (k.ahead == nil || k.ahead.cluster == intro.GetClusterId()),
 		// Raft soon tells a node that takes part.
 		k.ready && find(known, node) != nil && (k.ahead == nil || !k.ahead.alone):
 		return nil
@@ -97,23 +97,23 @@ func (k *Keeper) Witnesses(node string, said *lockstepv1.Introduction) map[strin
 	return ask
 }
 
-// maxWitnesses bounds how many nodes a stranger can make this one call. No cluster has as many voters.
+// maxWitnesses bounds how many nodes an unknown node can make this one call. No cluster has as many voters.
 const maxWitnesses = 32
 
 // Confirm tells this node what the witnesses say. They agree if their own configurations name the other node, too. If
 // they, the other node and this one are a majority of the voters, the other node is a member, and says who the others
 // are. If this node does not know the other one, a majority of the voters that it knows is enough, too. With a disk that
 // has data, it trusts no single other one.
-func (k *Keeper) Confirm(node string, said *lockstepv1.Introduction, witnesses map[string]*lockstepv1.Introduction) {
+func (k *Keeper) Confirm(node string, intro *lockstepv1.Introduction, witnesses map[string]*lockstepv1.Introduction) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	own, next := k.own(), ahead{cluster: said.GetClusterId(), members: said.GetMembers(), end: said}
+	own, next := k.own(), ahead{cluster: intro.GetClusterId(), members: intro.GetMembers(), end: intro}
 	agree := func(members []*lockstepv1.DiskMember) (others, voters int, enough bool) {
 		itself := 0
 		for i, m := range members {
 			heard := witnesses[m.GetNode()]
 			if m.GetNode() == node {
-				heard = said
+				heard = intro
 			}
 			switch {
 			case find(members[:i], m.GetNode()) != nil:
@@ -122,7 +122,7 @@ func (k *Keeper) Confirm(node string, said *lockstepv1.Introduction, witnesses m
 				continue
 			case m.GetNode() == k.cfg.Node:
 				itself = 1
-			case heard.GetClusterId() == next.cluster && mayHave(heard.GetMembers(), node, said.GetDisk()) && compare(heard, own) > 0:
+			case heard.GetClusterId() == next.cluster && mayHave(heard.GetMembers(), node, intro.GetDisk()) && compare(heard, own) > 0:
 				others++
 				if compare(heard, next.end) < 0 {
 					next.end = heard
@@ -134,7 +134,7 @@ func (k *Keeper) Confirm(node string, said *lockstepv1.Introduction, witnesses m
 	}
 	_, _, vouched := agree(own.GetMembers())
 	if !vouched || find(own.GetMembers(), node) != nil { // it may have been removed, so it does not vouch for itself
-		others, voters, enough := agree(said.GetMembers())
+		others, voters, enough := agree(intro.GetMembers())
 		next.alone = others == 1
 		if !enough || next.alone && (own.GetLastIndex() > 0 || voters > 1) {
 			return

@@ -11,10 +11,10 @@ func (m memory) message() *lockstepv1.DiskMemory {
 	return &lockstepv1.DiskMemory{Disk: m.Disk, Start: m.Start, Process: m.Process, Term: m.Term, Index: m.Index}
 }
 
-// recall compares this disk with what another node remembers about it. If the disk has less, it was
+// checkRollback compares this disk with what another node remembers about it. If the disk has less, it was
 // restored from an old copy and has forgotten votes or log entries on which other nodes rely. The
 // process then halts before it acts on that state. k.mu is held.
-func (k *Keeper) recall(node string, m *lockstepv1.DiskMemory) {
+func (k *Keeper) checkRollback(node string, m *lockstepv1.DiskMemory) {
 	if m.GetDisk() != k.record.Disk {
 		return
 	}
@@ -37,18 +37,20 @@ func (k *Keeper) recall(node string, m *lockstepv1.DiskMemory) {
 
 // remember records what another node says about its disk. It rejects a disk that was further ahead
 // when this node last heard of it. A new process is recorded durably before its node is accepted.
-func (k *Keeper) remember(node string, said *lockstepv1.Introduction) *lockstepv1.Problem {
+func (k *Keeper) remember(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem {
 	m := k.memories[node]
-	if m.Disk != said.GetDisk() {
-		m = memory{Disk: said.GetDisk()}
+	if m.Disk != intro.GetDisk() {
+		m = memory{Disk: intro.GetDisk()}
 	}
-	started := said.GetStart() > m.Start
+	started := intro.GetStart() > m.Start
 	// A delayed introduction of the same process may be older than its latest acknowledgement.
-	if !started && (said.GetStart() < m.Start || said.GetProcess() != m.Process) || started && said.GetTerm() < m.Term {
+	if !started && (intro.GetStart() < m.Start || intro.GetProcess() != m.Process) || started && intro.GetTerm() < m.Term {
 		return problem("%s", copied(node))
 	}
-	k.unsaved = k.unsaved || said.GetTerm() > m.Term
-	m.Start, m.Process, m.Term = said.GetStart(), said.GetProcess(), max(said.GetTerm(), m.Term)
+	k.unsaved = k.unsaved || intro.GetTerm() > m.Term
+	m.Start = intro.GetStart()
+	m.Process = intro.GetProcess()
+	m.Term = max(intro.GetTerm(), m.Term)
 	k.memories[node] = m
 	if started {
 		k.save()

@@ -43,7 +43,7 @@ func replaced(node, cluster string) *lockstepv1.Problem {
 		"if that one is lost, remove this one, start %s again, and run `lockstep members replace %s`", node, cluster, node, node)
 }
 
-// expelled reports that the node is no member, although it says that its disk has data of the cluster.
+// expelled reports that the node is not a member, although it says that its disk has data of the cluster.
 func expelled(node, cluster string) *lockstepv1.Problem {
 	return problem("%s is not a member of cluster %q: if it was removed, stop it, or run `lockstep members add %s ADDRESS` to add it again",
 		node, cluster, node)
@@ -55,8 +55,8 @@ func (k *Keeper) unknown(node string) *lockstepv1.Problem {
 	return notYet("%s does not know %s, and accepts it as soon as a majority of the voters says that it has become a member", k.cfg.Node, node)
 }
 
-// stranger reports that the cluster is running and does not list the node as a member.
-func stranger(node, cluster string, members []*lockstepv1.DiskMember) *lockstepv1.Problem {
+// notAMember reports that the cluster is running and does not list the node as a member.
+func notAMember(node, cluster string, members []*lockstepv1.DiskMember) *lockstepv1.Problem {
 	probe.Reached(probe.IdentityStranger)
 	return problem("%s is not a member of cluster %q, which is already running with %s: run `lockstep members add %s ADDRESS` to add it; "+
 		"to form another cluster, give it another name, and members that belong to none", node, cluster, names(members), node)
@@ -71,10 +71,10 @@ func names(members []*lockstepv1.DiskMember) string {
 }
 
 // foreign reports that the two disks belong to different clusters.
-func (k *Keeper) foreign(node string, said *lockstepv1.Introduction) *lockstepv1.Problem {
+func (k *Keeper) foreign(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem {
 	probe.Reached(probe.IdentityForeign)
 	return problem("%s and %s belong to two clusters that are both called %q (%s and %s): "+
 		"check the member lists, the addresses and the data directories; "+
 		"after a restore, all nodes except the restored one start with empty data directories",
-		k.cfg.Node, node, k.cfg.Cluster, k.record.Cluster, said.GetClusterId())
+		k.cfg.Node, node, k.cfg.Cluster, k.record.Cluster, intro.GetClusterId())
 }

@@ -11,14 +11,14 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// Recovery describes a cluster that goes on from the disk of one node, after a majority of the disks was lost. It
+// Recovery describes a cluster that continues from the disk of one node, after a majority of the disks was lost. It
 // serves without a majority.
 //
 // An operator may recover several nodes by mistake, and each is a cluster of its own then. Such a node therefore asks
 // the other members of the old cluster before it serves for the first time, and keeps asking as long as it has the
-// only vote. Of two clusters, the one that has or had several voters goes on, then the one that has served, and
+// only vote. Of two clusters, the one that has or had several voters continues, then the one that has served, and
 // then the one with the later epoch, which clients prefer, too. The other node halts for good. If it has served in
-// the later epoch, it says how the operator raises the epoch of the cluster that goes on.
+// the later epoch, it says how the operator raises the epoch of the cluster that continues.
 type Recovery struct {
 	// From is the epoch of the old cluster, and Epoch that of the recovered one.
 	From  uint64 `json:"from"`
@@ -31,13 +31,13 @@ type Recovery struct {
 	Rebuilt bool `json:"rebuilt,omitempty"`
 }
 
-// RecoverAlone returns a new identity for the disk with which a cluster goes on alone.
+// RecoverAlone returns a new identity for the disk with which a cluster continues alone.
 func RecoverAlone(cluster string, alone Recovery, r *rand.Rand) (Renewed, error) {
 	disk := randomID(r)
 	return record{Disk: disk, Cluster: clusterID(cluster, alone.Epoch, []member{{Disk: disk}}), Alone: &alone}.renewed()
 }
 
-// Rivals returns the members of the old cluster, with their addresses, if this node goes on alone.
+// Rivals returns the members of the old cluster, with their addresses, if this node continues alone.
 func (k *Keeper) Rivals() map[string]string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -87,7 +87,7 @@ func voters(members []*lockstepv1.DiskMember) (n int) {
 
 // prevails reports whether this node may serve, because no other one has turned up in time. k.mu is held.
 func (k *Keeper) prevails() bool {
-	if k.record.Outdated != "" || k.deps.Clock.Since(k.opened) < patience {
+	if k.record.Outdated != "" || k.deps.Clock.Since(k.opened) < quorumWait {
 		return false
 	}
 	k.record.Alone.Served = true
@@ -96,25 +96,27 @@ func (k *Keeper) prevails() bool {
 	return true
 }
 
-// looksAround returns why a recovered node does not serve yet. k.mu is held.
-func (k *Keeper) looksAround() string {
+// recoveryWaitReason returns why a recovered node does not serve yet. k.mu is held.
+func (k *Keeper) recoveryWaitReason() string {
 	return fmt.Sprintf("%s will continue alone in a moment, unless %s has been recovered, too",
 		k.cfg.Node, strings.Join(slices.Sorted(maps.Keys(k.record.Alone.Others)), " or "))
 }
 
-// yield halts this node if another cluster goes on from the same one, and has more right to. Nodes
-// with data of the old cluster have no such right, and neither have nodes that were no members of it: they may
+// yield halts this node if another cluster continues from the same one, and has more right to. Nodes
+// with data of the old cluster have no such right, and neither have nodes that were not members of it: they may
 // belong to a cluster of the same name that was restored for a test. k.mu is held.
-func (k *Keeper) yield(node string, said *lockstepv1.Introduction) {
-	mine, theirs, epoch := k.alone(), said.GetAlone(), said.GetEpoch()
+func (k *Keeper) yield(node string, intro *lockstepv1.Introduction) {
+	mine := k.alone()
+	theirs := intro.GetAlone()
+	epoch := intro.GetEpoch()
 	if mine == lockstepv1.Alone_ALONE_UNSPECIFIED || mine == lockstepv1.Alone_ALONE_REBUILT || epoch <= k.record.Alone.From {
 		return
 	}
 	if _, member := k.record.Alone.Others[node]; !member {
 		return
 	}
-	if voters(said.GetMembers()) < 2 && (theirs == lockstepv1.Alone_ALONE_UNSPECIFIED ||
-		cmp.Or(cmp.Compare(theirs, mine), cmp.Compare(epoch, k.record.Alone.Epoch), cmp.Compare(said.GetClusterId(), k.record.Cluster)) < 0) {
+	if voters(intro.GetMembers()) < 2 && (theirs == lockstepv1.Alone_ALONE_UNSPECIFIED ||
+		cmp.Or(cmp.Compare(theirs, mine), cmp.Compare(epoch, k.record.Alone.Epoch), cmp.Compare(intro.GetClusterId(), k.record.Cluster)) < 0) {
 		return
 	}
 	k.record.Outdated = fmt.Sprintf("cluster %[1]q continues in epoch %[2]d with %[3]s, and the disk of %[4]s was recovered, too: "+

@@ -45,7 +45,7 @@ func (k *Keeper) Waits() string {
 		return k.incomplete()
 	}
 	if k.waits == "" && k.alone() == lockstepv1.Alone_ALONE_STARTING {
-		return k.looksAround()
+		return k.recoveryWaitReason()
 	}
 	if k.waits == "" {
 		return k.leftOut()
@@ -111,13 +111,13 @@ func (k *Keeper) settled() bool {
 // invited returns why this node may not join the cluster of another node, or nil if it may. A node that has
 // just joined has no data yet, and only repeats its configured list of members. A node without a leader may
 // have a disk from before a restore. A disk that joined through it could never join the restored cluster.
-func (k *Keeper) invited(node string, said *lockstepv1.Introduction) *lockstepv1.Problem {
-	for _, m := range said.GetMembers() {
-		if said.GetLastIndex() == 0 && m.GetNode() == k.cfg.Node && m.GetVoter() && m.GetDisk() == "" {
+func (k *Keeper) invited(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem {
+	for _, m := range intro.GetMembers() {
+		if intro.GetLastIndex() == 0 && m.GetNode() == k.cfg.Node && m.GetVoter() && m.GetDisk() == "" {
 			return notYet("%s has just joined cluster %q itself, and %s waits for a node that has data", node, k.cfg.Cluster, k.cfg.Node)
 		}
 	}
-	if refused := k.welcome(k.cfg.Node, k.record.Disk, said.GetMembers()); refused != nil || !said.GetUnsettled() {
+	if refused := k.checkEmptyDisk(k.cfg.Node, k.record.Disk, intro.GetMembers()); refused != nil || !intro.GetUnsettled() {
 		return refused
 	}
 	return notYet("%s does not join cluster %q yet: %s has no leader, or does not know whether the latest change of the members is committed",

@@ -14,9 +14,9 @@ import (
 // members. The other must not think that the cluster knows it by another disk.
 func TestNodeWaitsForOneThatHasData(t *testing.T) {
 	n2, n3 := start(t, "n2", nil), start(t, "n3", nil)
-	said := n2.Introduce("n3")
-	said.ClusterId = "restored" // as after its introduction to the restored node
-	refused := n3.Admit("n2", said)
+	intro := n2.Introduce("n3")
+	intro.ClusterId = "restored" // as after its introduction to the restored node
+	refused := n3.Admit("n2", intro)
 	require.NotNil(t, refused)
 	assert.Equal(t, pending, refused.GetCode(), refused.GetDetail())
 	assert.Contains(t, n3.Waits(), "waits for a node that has data")
@@ -70,19 +70,19 @@ func alone(t *testing.T) *process {
 	}
 	d.append(1, raftwire.Server{Node: "n1", Disk: id.Disk, Voter: true})
 	n1 := start(t, "n1", d)
-	n1.clock.Advance(patience)
+	n1.clock.Advance(quorumWait)
 	require.True(t, n1.Complete())
 	return n1
 }
 
 func later(voters ...string) *lockstepv1.Introduction {
-	said := &lockstepv1.Introduction{
+	intro := &lockstepv1.Introduction{
 		Disk: "another", ClusterId: "another", Epoch: 9, LastIndex: 7, LastTerm: 3, Alone: lockstepv1.Alone_ALONE_SERVING,
 	}
 	for _, node := range voters {
-		said.Members = append(said.Members, &lockstepv1.DiskMember{Node: node, Voter: true})
+		intro.Members = append(intro.Members, &lockstepv1.DiskMember{Node: node, Voter: true})
 	}
-	return said
+	return intro
 }
 
 // Other clusters with the same name, such as one for tests that was restored from a backup, may reach this node by mistake.

@@ -21,7 +21,7 @@ var ErrStreamEnded = errors.New("nodestest: the stream has ended")
 // Connect opens a client connection to a node.
 func (c *Cluster) Connect(network transport.Network, node string) transport.Conn {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), awaitTimeout)
 	defer cancel()
 	conn, err := network.Dial(ctx, c.Address(node))
 	require.NoError(c.t, err)

@@ -37,8 +37,8 @@ const (
 const (
 	// poll is how often a condition is checked.
 	poll = 5 * time.Millisecond
-	// patience is how long to wait for a condition, on the cluster's clock.
-	patience = time.Minute
+	// awaitTimeout is how long to wait for a condition, on the cluster's clock.
+	awaitTimeout = time.Minute
 )
 
 // Config configures a cluster. The zero Config describes a cluster of three nodes.
@@ -176,7 +176,9 @@ func (c *Cluster) Restart(name string) {
 	node, err := nodes.New(c.config(name), c.deps(m))
 	require.NoError(c.t, err)
 	ctx, stop := context.WithCancelCause(context.Background())
-	m.node, m.stop, m.done = node, stop, make(chan error, 1)
+	m.node = node
+	m.stop = stop
+	m.done = make(chan error, 1)
 	go func() { m.done <- node.Run(ctx) }()
 }
 
@@ -227,7 +229,10 @@ func (c *Cluster) Exchange(name string, disk *memstore.Store) *memstore.Store {
 func (c *Cluster) config(name string) nodes.Config {
 	m := c.nodes[name]
 	cfg := nodes.DefaultConfig()
-	cfg.Node, cfg.Cluster, cfg.Epoch, cfg.Version = m.id, Name, Epoch, "test"
+	cfg.Node = m.id
+	cfg.Cluster = Name
+	cfg.Epoch = Epoch
+	cfg.Version = "test"
 	cfg.Listen, cfg.Address = c.Address(name), c.Address(name)
 	cfg.FormAfter = 0 // Tune may change it
 	cfg.Members = make(map[string]string)
@@ -358,7 +363,7 @@ func (c *Cluster) Followers() []string {
 // Await waits until a condition holds, on the cluster's clock.
 func (c *Cluster) Await(what string, condition func() bool) {
 	c.t.Helper()
-	give := c.clocks.Mono.Now().Add(patience)
+	give := c.clocks.Mono.Now().Add(awaitTimeout)
 	for !condition() {
 		require.True(c.t, c.clocks.Mono.Now().Before(give), "waited too long for %s", what)
 		<-c.clocks.Mono.After(poll)

@@ -29,7 +29,7 @@ func Cast() []*lockstepv1.AccessRule {
 // some are not. It knows the fields by their names, so requests that are added later are drawn as well.
 type Random struct {
 	*rand.Rand
-	// Secret is that of the client's session.
+	// Secret is the secret of the client's session.
 	Secret []byte
 	// session is the client's session, and last the sequence of its last request.
 	session, last uint64
@@ -125,8 +125,8 @@ func (r *Random) fill(m protoreflect.Message, depth int) {
 	}
 }
 
-// deepest bounds messages that contain themselves.
-const deepest = 4
+// maxDepth bounds messages that contain themselves.
+const maxDepth = 4
 
 func (r *Random) set(m protoreflect.Message, field protoreflect.FieldDescriptor, depth int) {
 	switch {
@@ -135,12 +135,12 @@ func (r *Random) set(m protoreflect.Message, field protoreflect.FieldDescriptor,
 		for range max(0, r.IntN(6)-3) {
 			if field.Message() == nil {
 				list.Append(r.scalar(field))
-			} else if depth < deepest {
+			} else if depth < maxDepth {
 				r.fill(list.AppendMutable().Message(), depth+1)
 			}
 		}
 	case field.Message() != nil:
-		if inner := m.Mutable(field).Message(); depth < deepest {
+		if inner := m.Mutable(field).Message(); depth < maxDepth {
 			r.fill(inner, depth+1)
 		}
 	default:

@@ -18,7 +18,7 @@ const (
 	// queueBytes bounds the unsent data for one node.
 	queueBytes = 256 << 10
 	// historyBytes is how much may be unsent when another part of the history is. The stream also carries quorum checks, which
-	// must find room behind it.
+	// must still fit into the queue.
 	historyBytes = queueBytes / 4
 	// openTimeout bounds the opening of a stream to another node.
 	openTimeout = time.Second
@@ -60,14 +60,14 @@ type Caller struct {
 	logger  *slog.Logger
 	ctx     context.Context
 
-	mu    sync.Mutex
-	lines map[string]*line
-	next  uint64
+	mu      sync.Mutex
+	streams map[string]*peerStream
+	next    uint64
 }
 
 // New returns a Caller and registers its handler with p. The end of ctx ends all streams.
 func New(ctx context.Context, p Peers, answers Answers, logger *slog.Logger) *Caller {
-	a := &Caller{peers: p, answers: answers, logger: logger, ctx: ctx, lines: map[string]*line{}}
+	a := &Caller{peers: p, answers: answers, logger: logger, ctx: ctx, streams: map[string]*peerStream{}}
 	p.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeHeartbeat, a.serve)
 	return a
 }
@@ -80,26 +80,26 @@ func (a *Caller) Ask(node string, q *lockstepv1.PeerRequest, reply Reply) {
 	a.mu.Lock()
 	a.next++
 	q.Id = a.next
-	l := a.lines[node]
+	l := a.streams[node]
 	if l == nil {
-		l = &line{asker: a, node: node, open: map[uint64]Reply{}}
-		a.lines[node] = l
+		l = &peerStream{asker: a, node: node, open: map[uint64]Reply{}}
+		a.streams[node] = l
 		go l.run()
 	}
 	l.enqueue(q, reply)
 	a.mu.Unlock()
 }
 
-func (a *Caller) drop(l *line) {
+func (a *Caller) drop(l *peerStream) {
 	a.mu.Lock()
-	if a.lines[l.node] == l {
-		delete(a.lines, l.node)
+	if a.streams[l.node] == l {
+		delete(a.streams, l.node)
 	}
 	a.mu.Unlock()
 }
 
-// line is a stream of requests to one node. When it ends, the next request opens a new one.
-type line struct {
+// peerStream is a stream of requests to one node. When it ends, the next request opens a new one.
+type peerStream struct {
 	asker *Caller
 	node  string
 
@@ -110,7 +110,7 @@ type line struct {
 	ended  bool
 }
 
-func (l *line) enqueue(q *lockstepv1.PeerRequest, reply Reply) {
+func (l *peerStream) enqueue(q *lockstepv1.PeerRequest, reply Reply) {
 	l.mu.Lock()
 	ended := l.ended
 	if !ended {
@@ -129,7 +129,7 @@ func (l *line) enqueue(q *lockstepv1.PeerRequest, reply Reply) {
 	}
 }
 
-func (l *line) run() {
+func (l *peerStream) run() {
 	err := l.converse()
 	l.asker.drop(l)
 	l.mu.Lock()
@@ -146,7 +146,7 @@ func (l *line) run() {
 	}
 }
 
-func (l *line) converse() error {
+func (l *peerStream) converse() error {
 	ctx, cancel := context.WithTimeout(l.asker.ctx, openTimeout)
 	defer cancel()
 	out, err := l.asker.peers.Open(ctx, l.node, lockstepv1.Hello_KIND_PEER, transport.PurposeHeartbeat, nil)

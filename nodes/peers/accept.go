@@ -19,7 +19,7 @@ func (m *Manager) refuseFull(in *Inbound, why error) {
 		in.Stream.Reset()
 		return
 	}
-	m.last(in, refused, nil /* introduction */)
+	m.answerAndClose(in, refused, nil /* introduction */)
 	m.pause(in.Conn.Context(), refusalPause) // a client that ignores the refusal must not keep the node busy
 }
 
@@ -43,14 +43,14 @@ func (m *Manager) serveStream(ctx context.Context, in *Inbound) {
 		stream.Reset()
 	case refused != nil:
 		m.refusals.note(in.Peer, in.Hello, refused)
-		if said := in.Hello.GetIntroduction(); said != nil && in.Hello.GetCluster() == m.cfg.Cluster && in.Peer.Node != "" {
-			m.identity.Overhear(in.Peer.Node, said)
+		if intro := in.Hello.GetIntroduction(); intro != nil && in.Hello.GetCluster() == m.cfg.Cluster && in.Peer.Node != "" {
+			m.identity.Overhear(in.Peer.Node, intro)
 		}
 		why := m.revoked(in.Peer)
 		if in.Peer.Node != "" && (why != "" || m.identity.NonMember(in.Peer.Node)) {
 			m.outsider(in.Peer, refused)
 		}
-		m.last(in, refused, nil /* introduction */)
+		m.answerAndClose(in, refused, nil /* introduction */)
 		if why != "" {
 			conn.Close(why) // the client has read the reason
 		}
@@ -77,7 +77,8 @@ func (m *Manager) handle(ctx context.Context, in *Inbound, h Handler) {
 	if in.Account != nil {
 		in.Frames.SetMeter(&frameMeter{in: in, manager: m, direct: in.Hello.GetKind() == lockstepv1.Hello_KIND_CLIENT})
 	}
-	if h(ctx, in); in.Next != nil {
+	h(ctx, in)
+	if in.Next != nil {
 		in.Hello = nil
 	}
 }
@@ -102,7 +103,7 @@ func (f *frameMeter) Keep(change int) error {
 // large requests.
 const heartbeatFrame = 20 << 10
 
-// Expect implements transport.Meter. Each large frame waits for its turn, also if the buffer has room for it: decoding takes
+// Expect implements transport.Meter. Each large frame is rate-limited, even if it fits into the buffer: decoding takes
 // time in proportion to its length, whatever it turns out to be.
 func (f *frameMeter) Expect(length int) {
 	switch {

@@ -19,7 +19,7 @@ var shortStreamLimit = ratelimit.Limit{PerSecond: 20, Burst: 200}
 type acceptor struct {
 	*Manager
 	conn transport.Conn
-	// account is that of a client, or nil.
+	// account is the client's account, or nil for a node.
 	account      *share.Account
 	slots        chan struct{}
 	shortStreams ratelimit.TokenBucket
@@ -28,11 +28,11 @@ type acceptor struct {
 
 // acceptStreams returns at once, and calls ended when the connection has ended.
 func (m *Manager) acceptStreams(conn transport.Conn, account *share.Account, ended func()) {
-	most := m.cfg.MaxStreams
+	limit := m.cfg.MaxStreams
 	if account == nil {
-		most = max(most, nodeStreams)
+		limit = max(limit, nodeStreams)
 	}
-	(&acceptor{Manager: m, conn: conn, account: account, slots: make(chan struct{}, most), ended: ended}).resume()
+	(&acceptor{Manager: m, conn: conn, account: account, slots: make(chan struct{}, limit), ended: ended}).resume()
 }
 
 func (a *acceptor) resume() { a.readers.Go(a.run) }
@@ -65,7 +65,7 @@ func (a *acceptor) next() bool {
 	if a.account != nil {
 		a.pause(ctx, a.shortStreams.Take(shortStreamLimit, 0, clock.Now()))
 		if err := a.account.Take(share.Streams, 1); err != nil {
-			a.refuseFull(in, err) // before the next one, so that refusals need no room
+			a.refuseFull(in, err) // before the next one, so that refusals do not pile up
 			<-a.slots
 			return true
 		}
@@ -112,7 +112,7 @@ func (a *acceptor) finish(stream transport.Stream) {
 	stream.Reset()
 }
 
-// dropOutsider closes a connection with the key of a node that is revoked or no member. Transports trust the keys of nodes, and give
+// dropOutsider closes a connection with the key of a node that is revoked or not a member. Transports trust the keys of nodes, and give
 // them much memory. So such a connection gets just enough streams and time to learn why it is refused.
 func (m *Manager) dropOutsider(conn transport.Conn) {
 	if peer := conn.Peer(); peer.Node != "" && !m.introduced(conn) && (m.revoked(peer) != "" || m.identity.NonMember(peer.Node)) {

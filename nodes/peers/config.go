@@ -74,7 +74,7 @@ type Deps struct {
 	// Revoked returns why the certificate of a client or a node is not accepted any more, or "". It may be called
 	// from any goroutine. If nil, all certificates are accepted until they expire.
 	Revoked func(peer transport.Peer) string
-	// Outsider is called when a certificate of a node is refused because the node is no member, or because the
+	// Outsider is called when a certificate of a node is refused because the node is not a member, or because the
 	// certificate is revoked. It is called once an hour for each such node and machine, and must not block.
 	Outsider func(peer transport.Peer, why string)
 }
@@ -86,19 +86,19 @@ type Identity interface {
 	// ClusterID returns the ID of the cluster that this node belongs to, or "".
 	ClusterID() string
 	Introduce(node string) *lockstepv1.Introduction
-	// NonMember reports whether a node is known to be no member of the cluster.
+	// NonMember reports whether a node is known not to be a member of the cluster.
 	NonMember(node string) bool
 	// Relays reports whether a node may relay the requests of clients to this one.
 	Relays(node string) bool
 	// Witnesses returns the nodes, with their addresses, that have to be asked before this node can judge an
-	// introduction, or nil. Confirm is then called with what those have said that answered.
-	Witnesses(node string, said *lockstepv1.Introduction) map[string]string
-	Confirm(node string, said *lockstepv1.Introduction, witnesses map[string]*lockstepv1.Introduction)
+	// introduction, or nil. Confirm is then called with the introductions of the witnesses that answered.
+	Witnesses(node string, intro *lockstepv1.Introduction) map[string]string
+	Confirm(node string, intro *lockstepv1.Introduction, witnesses map[string]*lockstepv1.Introduction)
 	// Admit returns why the connection to a node must not be used, or nil if it may be used.
-	Admit(node string, said *lockstepv1.Introduction) *lockstepv1.Problem
+	Admit(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem
 	// Overhear is called with the introduction of a node that looked for another node and reached
 	// this one.
-	Overhear(node string, said *lockstepv1.Introduction)
+	Overhear(node string, intro *lockstepv1.Introduction)
 	// Refused is called with the reason when another node refused this one without introducing
 	// itself.
 	Refused(why *lockstepv1.Problem)

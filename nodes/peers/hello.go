@@ -199,9 +199,9 @@ func (m *Manager) answer(in *Inbound, refused *lockstepv1.Problem, introduction 
 	return send(in.Stream, answer)
 }
 
-// last answers a Hello, waits until the opener has read the answer, and ends the stream. why is the reason why the stream is
+// answerAndClose answers a Hello, waits until the opener has read the answer, and ends the stream. why is the reason why the stream is
 // refused, or nil.
-func (m *Manager) last(in *Inbound, why *lockstepv1.Problem, introduction *lockstepv1.Introduction) {
+func (m *Manager) answerAndClose(in *Inbound, why *lockstepv1.Problem, introduction *lockstepv1.Introduction) {
 	defer in.Stream.Reset()
 	if m.answer(in, why, introduction) != nil || in.Stream.CloseWrite() != nil {
 		return

@@ -24,16 +24,16 @@ func (l *link) introduce(ctx context.Context, conn transport.Conn) error {
 	if err != nil {
 		return err
 	}
-	said, refused := welcome.GetIntroduction(), welcome.GetProblem()
-	if said == nil {
+	intro, refused := welcome.GetIntroduction(), welcome.GetProblem()
+	if intro == nil {
 		if refused.GetCode() == lockstepv1.Code_CODE_VERSION { // "this node" in its words would seem to be the one that logs them
 			refused = problem(refused.GetCode(), "%s does not speak version %d of the protocol: %s", l.node, Version, versionAdvice(nil))
 		}
 		l.m.identity.Refused(refused)
 		return &RefusedError{Node: l.node, Problem: refused}
 	}
-	l.m.consult(ctx, l.node, said)
-	own := l.m.identity.Admit(l.node, said)
+	l.m.consult(ctx, l.node, intro)
+	own := l.m.identity.Admit(l.node, intro)
 	if own == nil {
 		l.m.hear(welcome.GetClusterId(), welcome.GetEpoch())
 	}
@@ -43,7 +43,7 @@ func (l *link) introduce(ctx context.Context, conn transport.Conn) error {
 	if refused != nil {
 		return &RefusedError{Node: l.node, Problem: refused}
 	}
-	l.admitted(said)
+	l.admitted(intro)
 	return nil
 }
 
@@ -67,14 +67,14 @@ func (m *Manager) exchange(
 // serveIntroduction responds to a node that dialed this one. An empty introduction only asks which
 // node answers here.
 func (m *Manager) serveIntroduction(ctx context.Context, in *Inbound) {
-	node, said := in.Peer.Node, in.Hello.GetIntroduction()
-	if said.GetDisk() == "" {
-		m.last(in, nil, m.identity.Introduce(node))
+	node, intro := in.Peer.Node, in.Hello.GetIntroduction()
+	if intro.GetDisk() == "" {
+		m.answerAndClose(in, nil, m.identity.Introduce(node))
 		return
 	}
-	m.consult(ctx, node, said)
-	refused, own := m.receive(ctx, in, said)
-	m.last(in, refused, own)
+	m.consult(ctx, node, intro)
+	refused, own := m.receive(ctx, in, intro)
+	m.answerAndClose(in, refused, own)
 	if refused != nil {
 		if m.identity.NonMember(node) {
 			m.outsider(in.Peer, refused)
@@ -86,23 +86,23 @@ func (m *Manager) serveIntroduction(ctx context.Context, in *Inbound) {
 // receive returns why a connection that another node has dialed must not be used, or nil, and what this node says about
 // itself.
 func (m *Manager) receive(
-	ctx context.Context, in *Inbound, said *lockstepv1.Introduction,
+	ctx context.Context, in *Inbound, intro *lockstepv1.Introduction,
 ) (refused *lockstepv1.Problem, own *lockstepv1.Introduction) {
 	node := in.Peer.Node
 	if m.identity.NonMember(node) {
-		return m.identity.Admit(node, said), m.identity.Introduce(node)
+		return m.identity.Admit(node, intro), m.identity.Introduce(node)
 	}
 	l, open := m.linkTo(node)
 	if !open {
 		return problem(lockstepv1.Code_CODE_STOPPING, "%s is stopping", m.cfg.Node), nil
 	}
-	if other := l.another(ctx, said); other != nil {
+	if other := l.checkDuplicate(ctx, intro); other != nil {
 		return other, nil
 	}
-	refused = m.identity.Admit(node, said)
+	refused = m.identity.Admit(node, intro)
 	if refused == nil {
-		l.admitted(said)
-		m.hear(said.GetClusterId(), in.Hello.GetEpoch())
+		l.admitted(intro)
+		m.hear(intro.GetClusterId(), in.Hello.GetEpoch())
 		if !l.adopt(in.Conn, node < m.cfg.Node /* dialedByLower */) {
 			refused = problem(lockstepv1.Code_CODE_NO_MEMBER, "%s and %s are already connected", node, m.cfg.Node)
 		}
@@ -112,8 +112,8 @@ func (m *Manager) receive(
 
 // consult asks other nodes, if this one needs their word to judge an introduction. Each node can make it ask one
 // group at a time.
-func (m *Manager) consult(ctx context.Context, node string, said *lockstepv1.Introduction) {
-	ask := m.identity.Witnesses(node, said)
+func (m *Manager) consult(ctx context.Context, node string, intro *lockstepv1.Introduction) {
+	ask := m.identity.Witnesses(node, intro)
 	if ask == nil {
 		return
 	}
@@ -124,7 +124,7 @@ func (m *Manager) consult(ctx context.Context, node string, said *lockstepv1.Int
 	if busy {
 		return
 	}
-	m.identity.Confirm(node, said, m.IntroductionsAt(ctx, ask))
+	m.identity.Confirm(node, intro, m.IntroductionsAt(ctx, ask))
 	m.mu.Lock()
 	delete(m.consulting, node)
 	m.mu.Unlock()
@@ -138,42 +138,42 @@ func (m *Manager) introduced(conn transport.Conn) bool {
 	return l != nil && l.current() == conn
 }
 
-// another looks for a second process with the same disk identity before this node accepts a new
+// checkDuplicate looks for a second process with the same disk identity before this node accepts a new
 // process. A copied data directory makes its node repeat the promises of the original without
 // keeping them.
 //
-// The other process should be at the address that the members list for the node, so another asks
-// there. If nothing has answered at that address for some time, and no earlier process has returned
-// in the meantime, another accepts the new process as the only one. A process with another disk is no
+// The other process should be at the address that the members list for the node, so checkDuplicate
+// asks there. If nothing has answered at that address for some time, and no earlier process has returned
+// in the meantime, it accepts the new process as the only one. A process with another disk is no
 // answer, unless this node has accepted it: then the configuration says which disk is the member's.
-func (l *link) another(ctx context.Context, said *lockstepv1.Introduction) *lockstepv1.Problem {
+func (l *link) checkDuplicate(ctx context.Context, intro *lockstepv1.Introduction) *lockstepv1.Problem {
 	l.mu.Lock()
 	known, address := l.process, l.address
-	if known == said.GetProcess() {
+	if known == intro.GetProcess() {
 		l.newcomer = 0
 	}
 	l.mu.Unlock()
-	for _, m := range said.GetMembers() {
+	for _, m := range intro.GetMembers() {
 		if address == "" && m.GetNode() == l.node {
 			address = m.GetAddress() // SetMembers has not been called with this node yet
 		}
 	}
-	if known == said.GetProcess() || address == "" {
+	if known == intro.GetProcess() || address == "" {
 		return nil
 	}
 	asking, cancel := l.m.within(ctx, dialTimeout/2)
 	defer cancel()
 	found := l.whoAnswers(asking, address)
 	connected := l.current() != nil
-	if found.GetDisk() != said.GetDisk() && said.GetClusterId() != "" && (!connected || found.GetProcess() != known) {
+	if found.GetDisk() != intro.GetDisk() && intro.GetClusterId() != "" && (!connected || found.GetProcess() != known) {
 		found = nil // the original may be about to return, for example when its disk is mounted
 	}
 	switch {
-	case ctx.Err() != nil, found == nil && (connected || !l.alone(said.GetProcess())):
+	case ctx.Err() != nil, found == nil && (connected || !l.alone(intro.GetProcess())):
 		return problem(lockstepv1.Code_CODE_NO_LEADER,
 			"nobody answers at %s with this disk, where %s should be: %s waits a few seconds for another process of it",
 			address, l.node, l.m.cfg.Node)
-	case found.GetDisk() == said.GetDisk() && found.GetProcess() != said.GetProcess():
+	case found.GetDisk() == intro.GetDisk() && found.GetProcess() != intro.GetProcess():
 		probe.Reached(probe.PeersFoundACopy)
 		return problem(lockstepv1.Code_CODE_NO_MEMBER, "%s is already running at %s, on a disk with the same identity: "+
 			"one of the two data directories is a copy of the other; stop this process and delete its data directory", l.node, address)
@@ -182,10 +182,10 @@ func (l *link) another(ctx context.Context, said *lockstepv1.Introduction) *lock
 }
 
 // admitted records the process that this node has accepted. Any other has to wait anew.
-func (l *link) admitted(said *lockstepv1.Introduction) {
+func (l *link) admitted(intro *lockstepv1.Introduction) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.process, l.newcomer = said.GetProcess(), 0
+	l.process, l.newcomer = intro.GetProcess(), 0
 }
 
 // alone reports whether a new process has long enough been the only one that this node can find.
@@ -239,13 +239,13 @@ func (m *Manager) RunsAt(ctx context.Context, node, address string) bool {
 	return known != 0 && found != 0 && found != known
 }
 
-// IntroductionsAt returns what those of these nodes say that answer at these addresses.
+// IntroductionsAt dials the nodes at the given addresses, and returns the introductions of those that answer.
 func (m *Manager) IntroductionsAt(ctx context.Context, addresses map[string]string) map[string]*lockstepv1.Introduction {
 	ctx, cancel := m.within(ctx, dialTimeout/2)
 	defer cancel()
 	type answer struct {
-		node string
-		said *lockstepv1.Introduction
+		node  string
+		intro *lockstepv1.Introduction
 	}
 	found := make(chan answer, len(addresses))
 	for _, node := range slices.Sorted(maps.Keys(addresses)) {
@@ -253,8 +253,8 @@ func (m *Manager) IntroductionsAt(ctx context.Context, addresses map[string]stri
 	}
 	answers := make(map[string]*lockstepv1.Introduction)
 	for range addresses {
-		if a := <-found; a.said != nil {
-			answers[a.node] = a.said
+		if a := <-found; a.intro != nil {
+			answers[a.node] = a.intro
 		}
 	}
 	return answers

@@ -16,7 +16,7 @@ const (
 	// MaxClientFrame is the maximum size in bytes of a frame from a client, or from a node that
 	// relays a client's request.
 	MaxClientFrame = 1 << 20
-	// nodeStreams is the least maximum of streams on a connection with another node. It has room for the
+	// nodeStreams is the lowest limit for streams on a connection with another node. It suffices for the
 	// relays of all clients and for the nodes' own traffic.
 	nodeStreams = 16 << 10
 	// refusedDrain is how many bytes of a refused stream are read and discarded, so that its opener
@@ -24,7 +24,7 @@ const (
 	refusedDrain = 64 << 10
 	// helloTimeout is how long the opener of a stream may take to send its Hello.
 	helloTimeout = 5 * time.Second
-	// outsiderStreams and outsiderTime bound a connection with the key of a node that is revoked or no member.
+	// outsiderStreams and outsiderTime bound a connection with the key of a node that is revoked or not a member.
 	outsiderStreams, outsiderTime = 8, 2 * helloTimeout
 	// dialTimeout bounds one attempt to connect to a node.
 	dialTimeout = 2 * time.Second

@@ -85,7 +85,10 @@ func (l *link) replace(conn transport.Conn, dialedByLower bool, now time.Time) (
 		probe.Reached(probe.PeersReplacedAConnection)
 		old = l.conn
 	}
-	l.conn, l.byLower, l.since, l.failure = conn, dialedByLower, now, nil
+	l.conn = conn
+	l.byLower = dialedByLower
+	l.since = now
+	l.failure = nil
 	l.signal()
 	return old, true
 }
@@ -156,7 +159,7 @@ func (l *link) member() bool {
 	return l.address != ""
 }
 
-func (l *link) hurryUp() {
+func (l *link) dialNow() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.hurry = true

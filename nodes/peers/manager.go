@@ -135,7 +135,7 @@ func (m *Manager) accept(conn transport.Conn) {
 	m.serve(conn, account)
 }
 
-// serve accepts the streams of a connection until it ends. account is that of a client, or nil.
+// serve accepts the streams of a connection until it ends. account is the client's account, or nil for a node.
 func (m *Manager) serve(conn transport.Conn, account *share.Account) {
 	leave := func() {
 		if account != nil {
@@ -179,7 +179,7 @@ func (m *Manager) linkTo(node string) (*link, bool) {
 }
 
 // SetMembers sets the members of the cluster, as a map from node to address. It ignores this node's
-// own entry, and closes connections to nodes that are no longer listed, or that are no members for another reason.
+// own entry, and closes connections to nodes that are no longer listed, or that are not members for another reason.
 func (m *Manager) SetMembers(members map[string]string) {
 	for node, address := range members {
 		if node == m.cfg.Node {
@@ -195,14 +195,14 @@ func (m *Manager) SetMembers(members map[string]string) {
 	for node, l := range links {
 		const why = "no longer a member"
 		_, listed := members[node]
-		stranger, conn := m.identity.NonMember(node), l.current()
+		nonMember, conn := m.identity.NonMember(node), l.current()
 		switch {
-		case !listed && (l.member() || stranger):
+		case !listed && (l.member() || nonMember):
 			m.mu.Lock()
 			delete(m.links, node)
 			m.mu.Unlock()
 			l.close(why)
-		case stranger && conn != nil:
+		case nonMember && conn != nil:
 			conn.Close(why)
 		}
 	}
@@ -239,7 +239,7 @@ func (m *Manager) Retry() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, l := range m.links {
-		l.hurryUp()
+		l.dialNow()
 	}
 }
 

@@ -111,12 +111,12 @@ func TestLogTellsWhoFromWhom(t *testing.T) {
 		w.settle(time.Minute)
 		w.net.CutConnections("n1", "n2")
 		w.settle(time.Minute)
-		said := log.String()
+		intro := log.String()
 		for _, line := range []string{
 			`msg="connected to a node" node=n1 peer=n2`, `msg="lost a node" node=n1 peer=n2`,
 			`msg="cannot connect to a node; retrying" node=n1 peer=n3`,
 		} {
-			assert.Contains(t, said, line)
+			assert.Contains(t, intro, line)
 		}
 	})
 }

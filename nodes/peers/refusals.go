@@ -50,28 +50,28 @@ func (r *refusals) snapshot() map[lockstepv1.Code]uint64 {
 	return maps.Clone(r.counts)
 }
 
-// tellAgain is how long operators hear nothing more of a node on a machine, and maxTold bounds how many are remembered.
+// reportInterval is how long operators hear nothing more of a node on a machine, and maxReported bounds how many are remembered.
 const (
-	tellAgain = time.Hour
-	maxTold   = 1000
+	reportInterval = time.Hour
+	maxReported    = 1000
 )
 
-// outsider tells the operators that somebody uses a certificate of a node that opens nothing.
+// outsider tells the operators that a peer presented the certificate of a revoked or unknown node.
 func (m *Manager) outsider(peer transport.Peer, refused *lockstepv1.Problem) {
 	host := peer.Address[:max(0, strings.LastIndexByte(peer.Address, ':'))] // each connection may have another port
-	if m.deps.Outsider != nil && m.refusals.news(peer.Principal+" at "+host) {
+	if m.deps.Outsider != nil && m.refusals.shouldReport(peer.Principal+" at "+host) {
 		m.deps.Outsider(peer, refused.GetDetail())
 	}
 }
 
-func (r *refusals) news(who string) bool {
+func (r *refusals) shouldReport(who string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.clock.Now()
-	if at, told := r.told[who]; told && now.Sub(at) < tellAgain {
+	if at, told := r.told[who]; told && now.Sub(at) < reportInterval {
 		return false
 	}
-	if r.told == nil || len(r.told) >= maxTold {
+	if r.told == nil || len(r.told) >= maxReported {
 		r.told = make(map[string]time.Time)
 	}
 	r.told[who] = now

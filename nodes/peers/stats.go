@@ -10,7 +10,7 @@ import (
 
 // Stats holds the counters of a Manager. The values are not read at one instant.
 type Stats struct {
-	// Connections and Streams are the numbers of those being served now, no matter which side
+	// Connections and Streams count what is being served now, no matter which side
 	// opened them.
 	Connections, Streams int64
 	// Refused counts refused streams by the code of the problem.
@@ -18,7 +18,7 @@ type Stats struct {
 	// Dials counts attempts to connect to nodes, DialFailures the failed ones, and Opened the
 	// streams opened to nodes.
 	Dials, DialFailures, Opened uint64
-	// Used is what clients use of each kind.
+	// Used is the clients' usage of each resource.
 	Used map[share.Kind]share.Usage
 	// Connected reports for each known node whether it is connected.
 	Connected map[string]bool

@@ -24,7 +24,7 @@ type Inbound struct {
 	Hello *lockstepv1.Hello
 	// Peer identifies the other end, according to its certificate.
 	Peer transport.Peer
-	// Account counts what the client uses, also if another node relays its requests. It is nil for the nodes'
+	// Account counts what the client uses, even if another node relays its requests. It is nil for the nodes'
 	// own streams.
 	Account *share.Account
 	// Writers is for the stream's FrameWriter.
@@ -34,7 +34,7 @@ type Inbound struct {
 	Next func() (more bool)
 }
 
-// follow calls Next until the stream has ended, and then ended. It may return before, and go on in the pool.
+// follow calls Next until the stream has ended, and then ended. It may return before, and continue in the pool.
 func (in *Inbound) follow(pool *transport.WorkerPool, ended func()) {
 	var run func()
 	resume := func() { pool.Go(run) }

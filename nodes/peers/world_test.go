@@ -109,10 +109,10 @@ func (i *identity) Introduce(string) *lockstepv1.Introduction {
 	return &lockstepv1.Introduction{Disk: "disk of " + i.node, ClusterId: i.cluster, Process: i.process}
 }
 
-func (i *identity) Admit(node string, said *lockstepv1.Introduction) *lockstepv1.Problem {
+func (i *identity) Admit(node string, intro *lockstepv1.Introduction) *lockstepv1.Problem {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if i.refuses == node || said.GetDisk() != "disk of "+node {
+	if i.refuses == node || intro.GetDisk() != "disk of "+node {
 		return problem(lockstepv1.Code_CODE_NO_MEMBER, "%s does not want %s", i.node, node)
 	}
 	return nil

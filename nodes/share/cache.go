@@ -5,7 +5,7 @@ import "sync"
 // Cache keeps what principals can send again, such as scripts. When it is full, the principal that has most in it loses its oldest
 // item. All methods may be called from any goroutine.
 type Cache[V any] struct {
-	// each bounds the bytes of one principal, and all those of all.
+	// each bounds the bytes of one principal, and all bounds the total.
 	each, all int
 
 	mu    sync.RWMutex
@@ -28,7 +28,7 @@ type sized struct {
 // itemBytes is what an item takes beside its own bytes.
 const itemBytes = 256
 
-// NewCache returns an empty Cache with room for so many bytes of each principal, and of all.
+// NewCache returns an empty Cache with a limit in bytes for each principal, and one for all together.
 func NewCache[V any](each, all int) *Cache[V] {
 	return &Cache[V]{each: each, all: all, of: map[string]*cached[V]{}}
 }
@@ -75,10 +75,10 @@ func (c *Cache[V]) Forget(principal string) {
 }
 
 func (c *Cache[V]) largest() (principal string) {
-	most := 0
+	limit := 0
 	for name, own := range c.of {
-		if own.bytes > most || own.bytes == most && name < principal {
-			principal, most = name, own.bytes
+		if own.bytes > limit || own.bytes == limit && name < principal {
+			principal, limit = name, own.bytes
 		}
 	}
 	return principal

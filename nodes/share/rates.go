@@ -12,15 +12,15 @@ const (
 	// arrivingPerSecond is how many bytes of large requests a principal may send to a node in a second, unless it is an
 	// operator. Only changes of rights are large. The packets of somebody who sends faster would delay those of all others.
 	arrivingPerSecond = 1 << 20
-	// workShare is the part of a processor with which a node prepares large answers for a principal, as its inverse.
+	// workShare is the inverse of the CPU fraction that a node spends on large answers for one principal.
 	workShare = 20
-	// workBurst is how long a node works for a principal without a pause after it has not done so for a while.
+	// workBurst is the CPU time that an idle principal may use without waiting.
 	workBurst = 200 * time.Millisecond
-	// smallWork is how long a node may work for an answer that counts nothing. maxChargedWork is what one counts at most, because
+	// smallWork is the CPU time up to which an answer is free. maxChargedWork is the highest charge for one answer, because
 	// the process may have been stopped meanwhile.
 	smallWork      = 100 * time.Microsecond
 	maxChargedWork = 100 * time.Millisecond
-	// maxEstimate is what an answer counts at most before it is made. A page of a listing takes less. A search of the history
+	// maxEstimate is the highest advance charge for an answer. A page of a listing takes less. A search of the history
 	// can take much longer, but says nothing about the next reads.
 	maxEstimate = 2 * time.Millisecond
 )
@@ -65,14 +65,14 @@ func (a *Account) Arrive(n int, now time.Time) (wait time.Duration) {
 	return a.arrived.Take(arrivalLimit, float64(n), now)
 }
 
-// Work returns how long to wait before the node works on another large answer. Until Worked is called, this one counts as
-// much as usual.
+// Work returns how long to wait before the node works on another large answer. It charges an estimate, which Worked
+// corrects.
 func (a *Account) Work(now time.Time) (wait, counted time.Duration) {
 	counted = time.Duration(a.usual.Load())
 	return a.worked.Take(workLimit, counted.Seconds(), now), counted
 }
 
-// Worked replaces what Work has counted by how long the node has worked, which is 0 if it did not answer.
+// Worked replaces the estimate of Work by the actual time, which is 0 if the node did not answer.
 func (a *Account) Worked(took, counted time.Duration, now time.Time) {
 	if took <= smallWork {
 		took = 0

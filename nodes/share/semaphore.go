@@ -2,8 +2,8 @@ package share
 
 import "sync"
 
-// FairSemaphore lets a bounded number of goroutines work at once. The others wait, and the principals among them take
-// turns: somebody who begins a thousand things delays another principal by one of them.
+// FairSemaphore lets a bounded number of goroutines work at once. Waiters are served round-robin by principal, so a
+// principal with a thousand waiters delays another principal by only one of them.
 type FairSemaphore struct {
 	mu   sync.Mutex
 	free int
@@ -17,10 +17,10 @@ type queue struct {
 	waiting   []chan struct{}
 }
 
-// NewFairSemaphore returns FairSemaphore for n goroutines at once.
+// NewFairSemaphore returns a FairSemaphore with n slots.
 func NewFairSemaphore(n int) *FairSemaphore { return &FairSemaphore{free: n} }
 
-// Acquire waits for a turn of the principal. The caller must call Release.
+// Acquire waits for a slot. The caller must call Release.
 func (t *FairSemaphore) Acquire(principal string) {
 	t.mu.Lock()
 	if t.free > 0 {
@@ -44,7 +44,7 @@ func (t *FairSemaphore) wait(principal string, ready chan struct{}) {
 	t.queues = append(t.queues, queue{principal, []chan struct{}{ready}})
 }
 
-// Release ends a turn and passes it on.
+// Release frees a slot, or passes it to the next waiter.
 func (t *FairSemaphore) Release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -6,24 +6,24 @@ import (
 	"sync/atomic"
 )
 
-// Fits reports whether a principal that uses own of something may take n more. used is what all
-// principals use together, and most is what one principal may use while nobody else uses any.
+// Fits reports whether a principal that already uses own may take n more. used is what all
+// principals use together, and limit is what one principal may use while nobody else uses any.
 //
-// A principal may use as much as is still free of twice the maximum. So one principal alone leaves half of
+// The total capacity is twice limit, and a principal may use at most as much as remains free. So one principal alone leaves half of
 // everything to others, two leave a third, and there is always a part left for the next one.
-func Fits(own, n, used, most int64) bool { return own+n <= 2*most-(used+n) }
+func Fits(own, n, used, limit int64) bool { return own+n <= 2*limit-(used+n) }
 
 // FitsOperator is like Fits for a principal that may be an operator, for whom a part is reserved. It calls operator only if
 // nothing else is free.
-func FitsOperator(own, n, used, most int64, operator func() bool) bool {
-	return Fits(own, n, used, most) || used+n <= 2*most+Reserved(most) && operator()
+func FitsOperator(own, n, used, limit int64, operator func() bool) bool {
+	return Fits(own, n, used, limit) || used+n <= 2*limit+Reserved(limit) && operator()
 }
 
 // Reserved returns how much operators may use beyond what all principals can use together, so that they can always see
 // what happens and stop it.
-func Reserved(most int64) int64 { return max(1, most/16) }
+func Reserved(limit int64) int64 { return max(1, limit/16) }
 
-// Kind is something that clients use at a node.
+// Kind is a resource that clients use on a node.
 type Kind uint8
 
 // The kinds. Bytes are those that the node keeps in memory.
@@ -93,11 +93,11 @@ func DefaultLimits() Limits {
 	}
 }
 
-// FullError says that a principal uses as much of something as it may.
+// FullError reports that a principal has reached its limit for a resource.
 type FullError struct {
 	Principal string
 	Kind      Kind
-	// Own is what the principal uses, and Most what it could use if nobody else used any.
+	// Own is what the principal uses, and Max what it could use if nobody else used any.
 	Own, Max int64
 }
 
@@ -121,14 +121,14 @@ type Table struct {
 	spent map[string]*spent
 }
 
-// New returns a Table of a node without clients. operator is only asked about principals that find no room.
+// New returns a Table of a node without clients. operator is only asked about principals that have reached their limit.
 func New(limits Limits, operator func(principal string) bool) *Table {
 	return &Table{limits: limits, operator: operator, of: map[string]*Account{}, spent: map[string]*spent{}}
 }
 
 // Account counts what one principal uses.
 type Account struct {
-	// Working has room for one element. A gateway puts it there while it does heavy work for the principal.
+	// Working is a semaphore with one slot. A gateway holds it while it does heavy work for the principal.
 	Working chan struct{}
 
 	table     *Table
@@ -186,7 +186,7 @@ func (a *Account) hasCapacity(k Kind, n int64) bool {
 	return FitsOperator(a.own[k].Load(), n, a.table.used[k].Load(), a.table.limits[k], func() bool { return a.table.operator(a.principal) })
 }
 
-// Add takes n of a kind, also if that is too much. A negative n gives back.
+// Add takes n of a kind, even beyond the limit. A negative n releases.
 func (a *Account) Add(k Kind, n int64) {
 	a.own[k].Add(n)
 	a.table.used[k].Add(n)
@@ -207,7 +207,7 @@ type Usage struct {
 	Refused uint64
 }
 
-// Usage returns the present usage of a kind.
+// Usage returns the current usage of a kind.
 func (t *Table) Usage(k Kind) Usage {
 	return Usage{Used: t.used[k].Load(), Refused: t.refused[k].Load()}
 }

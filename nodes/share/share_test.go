@@ -13,8 +13,8 @@ import (
 	"lockstep/nodes/share"
 )
 
-func limits(most int64) (l share.Limits) {
-	l[share.Reads] = most
+func limits(limit int64) (l share.Limits) {
+	l[share.Reads] = limit
 	return l
 }
 
@@ -53,8 +53,8 @@ func TestEachNewcomerFindsRoom(t *testing.T) {
 
 func TestProp_AllTogetherNeverUseMoreThanThereIs(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		most := rapid.Int64Range(1, 50).Draw(t, "most")
-		table := share.New(limits(most), ops)
+		limit := rapid.Int64Range(1, 50).Draw(t, "most")
+		table := share.New(limits(limit), ops)
 		own := map[string]int64{}
 		for range rapid.IntRange(1, 200).Draw(t, "steps") {
 			who := rapid.SampledFrom([]string{"a", "b", "c", "d"}).Draw(t, "who")
@@ -72,8 +72,8 @@ func TestProp_AllTogetherNeverUseMoreThanThereIs(t *testing.T) {
 			}
 			total := own["a"] + own["b"] + own["c"] + own["d"]
 			require.Equal(t, total, table.Usage(share.Reads).Used)
-			require.LessOrEqual(t, total, 2*most)
-			require.LessOrEqual(t, own[who], most)
+			require.LessOrEqual(t, total, 2*limit)
+			require.LessOrEqual(t, own[who], limit)
 		}
 	})
 }

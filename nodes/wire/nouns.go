@@ -92,7 +92,7 @@ func LeftAfter(l *lockstepv1.Left) engine.Left {
 	return engine.Left{Path: l.GetPath(), Kind: engine.LeftKind(Small(l.GetKind())), Token: engine.Token(l.GetToken())}
 }
 
-// ClockMark translates a moment from which on log time and a leader's clock have advanced together.
+// ClockMark translates a point after which log time and a leader's clock advanced together.
 func ClockMark(from engine.LogTime, at time.Time) *lockstepv1.ClockMark {
 	return &lockstepv1.ClockMark{LogTimeNs: uint64(from), ClockNs: at.UnixNano()}
 }

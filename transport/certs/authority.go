@@ -33,7 +33,7 @@ type Authority struct {
 // Pair is a PEM encoded certificate and its private key.
 type Pair struct {
 	Cert, Key []byte
-	// File and KeyFile are the names of the files, and CAFile that of the authorities' certificates. They are
+	// File and KeyFile are the names of the files, and CAFile names the CA bundle. They are
 	// for error messages and may be empty.
 	File, KeyFile, CAFile string
 }

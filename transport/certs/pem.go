@@ -138,7 +138,7 @@ func parseKey(text []byte) (crypto.Signer, error) {
 	return signer, nil
 }
 
-// belongs reports whether a private key is that of a certificate.
+// belongs reports whether a private key matches a certificate.
 func belongs(key crypto.Signer, cert *x509.Certificate) bool {
 	public, ok := key.Public().(interface{ Equal(crypto.PublicKey) bool })
 	return ok && public.Equal(cert.PublicKey)

@@ -88,7 +88,7 @@ func (c *Credentials) explain(leaf *x509.Certificate, err error) error {
 }
 
 // expired returns an ErrExpired that names the certificate, or its authority, that is not valid now. file is
-// that of the certificate.
+// the certificate's file name.
 func (c *Credentials) expired(file string, leaf, issuer *x509.Certificate) error {
 	now := c.wall()
 	outside := func(cert *x509.Certificate) bool { return now.Before(cert.NotBefore) || now.After(cert.NotAfter) }
@@ -142,7 +142,7 @@ func nameOf(authority *x509.Certificate) string {
 
 // describe names a certificate, its issuer and its validity.
 func describe(cert *x509.Certificate) string {
-	// The certificate of a stranger may have names of any length.
+	// An untrusted certificate may have names of any length.
 	issuer := fmt.Sprintf("%.64q", cert.Issuer.CommonName)
 	if id := cert.AuthorityKeyId; len(id) >= idBytes {
 		issuer += " (" + hex.EncodeToString(id[:idBytes]) + ")"

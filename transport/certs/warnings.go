@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Warning is about a certificate that has expired or will do so soon.
+// Warning reports a certificate that has expired or expires soon.
 type Warning struct {
 	Expired bool
 	// Text names the certificate, the date and what to do. It does not change from day to day.

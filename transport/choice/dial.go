@@ -28,7 +28,7 @@ const (
 	// refusalTimeout is how long a refusal waits for the other transport. A firewall that inspects TLS shows a foreign
 	// certificate, and may still let QUIC pass.
 	refusalTimeout = 500 * time.Millisecond
-	// minRetryTimeout is the least time that the preferred transport gets for its second chance.
+	// minRetryTimeout is the minimum time that the preferred transport gets for its second chance.
 	minRetryTimeout = 50 * time.Millisecond
 	// rememberFor is how long the fallback goes first at an address where only the fallback has worked.
 	rememberFor = 5 * time.Minute
@@ -107,7 +107,8 @@ func (d *dialer) remembers(address string) bool {
 func (d *dialer) remember(address string, fellBack bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if delete(d.fellBack, address); fellBack {
+	delete(d.fellBack, address)
+	if fellBack {
 		d.fellBack[address] = d.clock.Now()
 	}
 }
@@ -193,7 +194,7 @@ func decide(earlier, later attempt) attempt {
 	return later
 }
 
-// connectedKey is the key of an *atomic.Bool in the context of a race. telling sets it when a socket is connected.
+// connectedKey is the key of an *atomic.Bool in the context of a race. notifyingSockets sets it when a socket is connected.
 type connectedKey struct{}
 
 type notifyingSockets struct{ tcp.Sockets }

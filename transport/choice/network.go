@@ -16,7 +16,7 @@ import (
 
 // Config configures a Network.
 type Config struct {
-	// Dial says with which transport the Network dials. It always listens with both.
+	// Dial is the transport that the Network dials with. It always listens with both.
 	Dial transport.Name
 	QUIC quic.Config
 	TCP  tcp.Config

@@ -153,7 +153,7 @@ func TestDial_Names(t *testing.T) {
 			_, err = n.Dial(limited(t), address)
 			require.NotErrorIs(t, err, transport.ErrRefused, "the dead one may come back, and accept this client")
 			require.ErrorIs(t, err, transport.ErrUnreachable)
-			require.ErrorContains(t, err, "stranger")
+			require.ErrorContains(t, err, "unknown certificate authority")
 			require.NotContains(t, err.Error(), "\n")
 		})
 		t.Run("refused by one, and the caller does not wait for the other one", func(t *testing.T) {
@@ -162,7 +162,7 @@ func TestDial_Names(t *testing.T) {
 			_, err := dialing(t, via, stranger, named("127.0.0.1", "127.0.0.2")).Dial(ctx, address)
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 			require.NotErrorIs(t, err, transport.ErrRefused)
-			require.ErrorContains(t, err, "stranger")
+			require.ErrorContains(t, err, "unknown certificate authority")
 		})
 	})
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // Steady returns clocks that all follow the monotonic one, as on a machine that is never suspended and whose wall clock
-// is never set. Tests in virtual time need them: the kernel's clock for Boot goes on in real time, so that a slow machine
+// is never set. Tests in virtual time need them: the kernel's clock for Boot continues in real time, so that a slow machine
 // would end validities that have not ended.
 func Steady() Clocks {
 	mono := clockwork.NewRealClock()

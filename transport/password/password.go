@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// Prefix is how every password begins, so that people and scanners recognise one that has leaked.
+	// Prefix starts every password, so that people and scanners recognise one that has leaked.
 	Prefix = "lockstep_"
 
 	idDigits     = 12
@@ -16,7 +16,7 @@ const (
 	length       = len(Prefix) + idDigits + len("_") + secretDigits
 )
 
-// New draws a password. It consists of Prefix, the ID, "_" and a secret of 128 bits, and needs no quoting in a URL or a shell.
+// New generates a password. It consists of Prefix, the ID, "_" and a secret of 128 bits, and needs no quoting in a URL or a shell.
 func New() (password, id string) {
 	var random [(idDigits + secretDigits) / 2]byte
 	_, _ = rand.Read(random[:]) // it never fails
@@ -24,7 +24,7 @@ func New() (password, id string) {
 	return Prefix + digits[:idDigits] + "_" + digits[idDigits:], digits[:idDigits]
 }
 
-// ID returns the public part of a password, or false if the text does not have the form of one. It does not look at the secret.
+// ID returns the public part of a password, or false if the string is not a well-formed password. It does not look at the secret.
 func ID(password string) (id string, ok bool) {
 	rest, ok := strings.CutPrefix(password, Prefix)
 	if !ok || len(password) != length || rest[idDigits] != '_' || !IsID(rest[:idDigits]) {
@@ -33,7 +33,7 @@ func ID(password string) (id string, ok bool) {
 	return rest[:idDigits], true
 }
 
-// IsID reports whether a text has the form of an ID.
+// IsID reports whether a string has the form of an ID.
 func IsID(text string) bool {
 	return len(text) == idDigits && strings.Trim(text, "0123456789abcdef") == ""
 }

@@ -37,7 +37,7 @@ func TestContract(t *testing.T) {
 		return transporttest.Fixture{
 			Server:          newNetwork(t, cfg, atServer.open, node),
 			Client:          newNetwork(t, cfg, atClient.open, client),
-			Stranger:        newNetwork(t, cfg, quic.UDP, stranger),
+			Untrusted:       newNetwork(t, cfg, quic.UDP, stranger),
 			ServerAddress:   "127.0.0.1:0",
 			StrangerAddress: "127.0.0.1:0",
 			Nowhere:         nowhere(t),

@@ -20,7 +20,7 @@ const (
 	codeBusy                                = quicgo.ApplicationErrorCode(secure.CodeBusy)
 )
 
-// codeWaited is with what TLS ends a handshake that has waited and found no room: its internal_error.
+// codeWaited is TLS's internal_error. It ends a handshake that has waited in the queue for too long.
 const codeWaited = 0x100 + quicgo.TransportErrorCode(80)
 
 // codeReset is the error code of every stream reset.

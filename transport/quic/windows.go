@@ -9,21 +9,21 @@ import (
 )
 
 const (
-	// firstWindows is what the windows of accepted connections have in common at first. The more connections there
-	// are, the smaller is the window of the next one.
+	// firstWindows is the budget for the initial windows of accepted connections. The more connections there are,
+	// the smaller the next window is.
 	firstWindows = 16 << 20
 	// minWindow is the smallest of these windows.
 	minWindow = 16 << 10
 	// streamsInWindow is how many new streams that nobody reads use up the window of an accepted connection. A small window
-	// has room for fewer, because a request should not need several round trips.
+	// holds fewer, because a request should not need several round trips.
 	streamsInWindow = 16
-	// maxGrowth is by how many bytes the windows of one principal's connections may grow while no other principal's
+	// maxGrowth is how many bytes the windows of one principal's connections may grow while no other principal's
 	// have grown. Those of all principals together may grow by twice as much.
 	maxGrowth = 128 << 20
 )
 
 // windows bounds the data that clients send and the process does not read. Without a bound, a client could fill
-// the memory with streams that wait for their turn. The windows of nodes may grow without a bound, because a node
+// the memory with streams that are not read yet. The windows of nodes may grow without a bound, because a node
 // reads what other nodes send. But who has dialed is known only after a connection has its first window.
 type windows struct {
 	mu   sync.Mutex
@@ -43,11 +43,11 @@ type window struct {
 // windowKey is the key of the window in the context of an accepted connection.
 type windowKey struct{}
 
-// first returns the window of the next connection, which is at most most.
-func (s *windows) first(most int) int {
+// first returns the window of the next connection, which is at most limit.
+func (s *windows) first(limit int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return max(minWindow, min(most, firstWindows/(s.open+1)))
+	return max(minWindow, min(limit, firstWindows/(s.open+1)))
 }
 
 // begin returns the context of a new connection with a window that does not grow yet.

@@ -107,7 +107,9 @@ func (r *race) run(ctx context.Context, host string) (transport.Conn, error) {
 // for IPv6 addresses unanswered.
 func (r *race) lookUp(ctx context.Context, host string) {
 	families := []string{"ip4", "ip6"}
-	r.found, r.results, r.looking = make(chan lookup, len(families)), make(chan attempt), len(families)
+	r.found = make(chan lookup, len(families))
+	r.results = make(chan attempt)
+	r.looking = len(families)
 	for _, family := range families {
 		go func() {
 			ips, err := r.resolver.LookupNetIP(ctx, family, host)
@@ -116,7 +118,7 @@ func (r *race) lookUp(ctx context.Context, host string) {
 	}
 }
 
-// add inserts the addresses of one family. The families take turns, beginning with IPv4, since most nodes
+// add inserts the addresses of one family. The families alternate, beginning with IPv4, since most nodes
 // listen there. The order within a family is random, so that a client does not always return to the same
 // node of a name.
 func (r *race) add(l lookup) {

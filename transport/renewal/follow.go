@@ -33,8 +33,8 @@ type Connections interface {
 type follower struct {
 	*Reloader
 	conns Connections
-	// checked are the credentials with which the connections were last checked, and again tells to check
-	// them once more: a handshake may have begun with the old credentials.
+	// checked are the credentials with which the connections were last checked, and again requests one
+	// more check: a handshake may have begun with the old credentials.
 	checked *certs.Credentials
 	again   bool
 	// refused is the last reason why a peer did not accept the new certificate.

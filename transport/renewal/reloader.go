@@ -13,7 +13,7 @@ import (
 	"lockstep/transport/certs"
 )
 
-// Files has the content of the files with a process's credentials.
+// Files holds the contents of a process's credential files.
 type Files struct{ CA, Cert, Key []byte }
 
 func (f Files) equal(g Files) bool {
@@ -22,7 +22,7 @@ func (f Files) equal(g Files) bool {
 
 // Deps are the dependencies of a Reloader. All are required.
 type Deps struct {
-	// Read returns what the files have now.
+	// Read returns the current contents of the files.
 	Read func() (Files, error)
 	// Load returns the credentials in the files, or why this process cannot use them.
 	Load   func(Files) (*certs.Credentials, error)

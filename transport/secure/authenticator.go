@@ -25,7 +25,7 @@ type Deps struct {
 	// Refused, if not nil, is called with the address of each peer whose certificate is refused, and with
 	// the reason. It must return quickly.
 	Refused func(remote string, why error)
-	// Clock paces handshakes and log lines. If nil, the machine's own clock does.
+	// Clock times the limits on handshakes and log lines. If nil, the system clock is used.
 	Clock clockwork.Clock
 }
 
@@ -39,7 +39,8 @@ type Authenticator struct {
 
 	mu    sync.Mutex
 	conns map[transport.Conn]*Verified
-	// gatewayConns holds those that have a certificate. Until MarkAuthenticated, unknown counts the others with TLS, and plain those without.
+	// gatewayConns holds those that have a certificate. Until MarkAuthenticated, unauthenticated counts the others with TLS, and
+	// plain those without.
 	gatewayConns           map[*GatewayConn]struct{}
 	unauthenticated, plain fair.Tally[netip.Prefix]
 }
@@ -63,7 +64,7 @@ func Fixed(own *certs.Credentials) *Authenticator {
 	return New(Deps{Credentials: func() *certs.Credentials { return own }})
 }
 
-// Credentials returns those for the next handshake.
+// Credentials returns the credentials for the next handshake.
 func (auth *Authenticator) Credentials() *certs.Credentials { return auth.deps.Credentials() }
 
 // Verified is a peer whose certificate was accepted.

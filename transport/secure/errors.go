@@ -13,7 +13,7 @@ import (
 type Code uint8
 
 const (
-	// CodeRefused is the code of every reason that has no other.
+	// CodeRefused is the code for all reasons without a more specific one.
 	CodeRefused Code = 1
 	// CodeBusy says that the dialer may try again.
 	CodeBusy Code = 2
@@ -30,8 +30,8 @@ var certificateErrors = []error{
 // ErrDeclined is the transport.ErrRefused of a node that has proven who it is. Another transport would get the same answer.
 var ErrDeclined = fmt.Errorf("%w", transport.ErrRefused)
 
-// Refusal returns what a dialer is told whose certificate err refuses. The dialer knows the text of the errors of package
-// certs, so only the rest is sent. The reason has at most transport.MaxCloseReason bytes.
+// Refusal returns the code and reason to send to a dialer whose certificate was rejected with err. The dialer knows the text of
+// the errors of package certs, so only the rest is sent. The reason has at most transport.MaxCloseReason bytes.
 func Refusal(err error) (code Code, reason string) {
 	for i, known := range certificateErrors {
 		if errors.Is(err, known) {
@@ -71,8 +71,8 @@ func At(address string, err error) error {
 var (
 	// ErrNoAnswer is the cause when a handshake takes too long.
 	ErrNoAnswer = errors.New("no answer within the handshake timeout")
-	// ErrOverloaded is the error of a handshake for which a node has no room.
-	ErrOverloaded error = &DialError{Kind: transport.ErrBusy, Why: errors.New("the node is handling too many new connections, or is shutting down")}
+	// ErrOverloaded is the error of a handshake that a node refuses because it has too many.
+	ErrOverloaded error = &DialError{Kind: transport.ErrBusy, Why: errors.New("the node has too many new connections, or is stopping")}
 )
 
 // Declined is the inverse of Refusal. own is the certificate that this process showed.
@@ -104,7 +104,7 @@ func Rejected(err error) error {
 	return &DialError{Kind: transport.ErrRefused, Why: err}
 }
 
-// IsCertificateError reports whether err refuses a certificate.
+// IsCertificateError reports whether err is the rejection of a certificate.
 func IsCertificateError(err error) bool {
 	code, _ := Refusal(err)
 	return code >= codeCertificate

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// authTimeout is how long a GatewayConn may stay before it has shown who it is.
+	// authTimeout is how long a GatewayConn may stay unauthenticated.
 	authTimeout = 10 * time.Second
 	// maxUnauthenticated is how many such GatewayConns without a certificate one host may have while no other host has any.
 	maxUnauthenticated = 2 * maxHandshakes
@@ -24,8 +24,9 @@ const (
 	maxPlain = maxWaiting / int64(WeightTCP)
 )
 
-// GatewayConn is a connection of another protocol. Its peer may have a password in the place of a certificate. So
-// its host may have only a few before MarkAuthenticated, and each for ten seconds. Its methods may be called from any goroutine.
+// GatewayConn is a connection for a gateway, such as HTTP or Redis. Its peer may log in with a password instead of
+// a certificate. Until MarkAuthenticated, it counts against a limit for its host, and is closed after ten seconds. Its methods may
+// be called from any goroutine.
 type GatewayConn struct {
 	net.Conn
 	auth *Authenticator
@@ -34,7 +35,7 @@ type GatewayConn struct {
 	refused   error
 	authTimer clockwork.Timer
 	reported  atomic.Bool
-	// tally counts the GatewayConn for its host while it is unknown. The Authenticator's mu guards it.
+	// tally counts the GatewayConn for its host while it is unauthenticated. The Authenticator's mu guards it.
 	tally *fair.Tally[netip.Prefix]
 	host  netip.Prefix
 
@@ -44,13 +45,13 @@ type GatewayConn struct {
 	authenticated, closed bool
 }
 
-// SetGateway lets transports accept GatewayConns. gateway must close each one.
-func (auth *Authenticator) SetGateway(host func(*GatewayConn)) { auth.gateway.Store(&host) }
+// SetGateway lets transports accept GatewayConns. serve must close each one.
+func (auth *Authenticator) SetGateway(serve func(*GatewayConn)) { auth.gateway.Store(&serve) }
 
 // HasGateway reports whether SetGateway was called.
 func (auth *Authenticator) HasGateway() bool { return auth.gateway.Load() != nil }
 
-// ServeGateway passes what AcceptTLS returns to the host.
+// ServeGateway passes what AcceptTLS returns to the gateway.
 func (auth *Authenticator) ServeGateway(a *Incoming, conn net.Conn, shown []*x509.Certificate) {
 	if c := auth.AcceptTLS(a, conn, shown); c != nil {
 		(*auth.gateway.Load())(c)
@@ -58,7 +59,7 @@ func (auth *Authenticator) ServeGateway(a *Incoming, conn net.Conn, shown []*x50
 }
 
 // AcceptTLS returns the GatewayConn of a connection after its TLS handshake. The peer has proven that it has the key of the
-// certificate that it has shown, if any. The GatewayConn ends the Incoming. If there is no room, AcceptTLS closes the connection
+// certificate that it has shown, if any. The GatewayConn ends the Incoming. If the host is at its limit, AcceptTLS closes the connection
 // and returns nil.
 func (auth *Authenticator) AcceptTLS(a *Incoming, conn net.Conn, shown []*x509.Certificate) *GatewayConn {
 	c := &GatewayConn{Conn: conn, auth: auth, incoming: a, refused: certs.ErrNoCertificate, tally: &auth.unauthenticated, host: a.host}
@@ -75,24 +76,24 @@ func (auth *Authenticator) AcceptPlain(conn net.Conn) *GatewayConn {
 	return auth.startAuthTimer(c, maxPlain)
 }
 
-func (auth *Authenticator) startAuthTimer(c *GatewayConn, most int64) *GatewayConn {
+func (auth *Authenticator) startAuthTimer(c *GatewayConn, limit int64) *GatewayConn {
 	c.authTimer = auth.deps.Clock.AfterFunc(authTimeout, func() { _ = c.Conn.Close() })
 	auth.mu.Lock()
-	room := c.certified != nil || c.tally.Fits(c.host, 1, most)
+	fits := c.certified != nil || c.tally.Fits(c.host, 1, limit)
 	if c.certified != nil {
 		auth.gatewayConns[c] = struct{}{}
 	} else {
 		c.tally.Add(c.host, 1)
 	}
 	auth.mu.Unlock()
-	if !room {
+	if !fits {
 		_ = c.Close()
 		return nil
 	}
 	return c
 }
 
-// stopAuthTimer reports whether the visitor has counted as unknown until now. The caller holds mu.
+// stopAuthTimer reports whether the connection counted as unauthenticated until now. The caller holds mu.
 func (c *GatewayConn) stopAuthTimer() bool {
 	c.authTimer.Stop()
 	if c.certified != nil || c.authenticated || c.closed {
@@ -112,7 +113,7 @@ func (c *GatewayConn) uncount() {
 	c.tally.Add(c.host, -1)
 }
 
-// Certified returns who the peer is by its certificate, or an error of package certs.
+// Certified returns the identity in the peer's certificate, or an error of package certs.
 func (c *GatewayConn) Certified() (transport.Peer, error) {
 	if c.refused != nil {
 		return transport.Peer{}, c.refused
@@ -120,7 +121,7 @@ func (c *GatewayConn) Certified() (transport.Peer, error) {
 	return c.certified.Peer, nil
 }
 
-// MarkAuthenticated says that the peer was admitted as a client.
+// MarkAuthenticated records that the peer was admitted as a client.
 func (c *GatewayConn) MarkAuthenticated() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -130,7 +131,7 @@ func (c *GatewayConn) MarkAuthenticated() {
 	c.authenticated = true
 }
 
-// Report tells the log and Deps.Refused that the peer was refused. Its host becomes no suspect: it may be a proxy for many callers.
+// Report tells the log and Deps.Refused that the peer was refused. Its host does not become suspect: it may be a proxy for many callers.
 func (c *GatewayConn) Report(why error) {
 	c.reported.Store(true)
 	c.auth.logRefusal(c.RemoteAddr(), why)
@@ -139,7 +140,8 @@ func (c *GatewayConn) Report(why error) {
 // Close implements net.Conn.
 func (c *GatewayConn) Close() error {
 	c.mu.Lock()
-	if c.stopAuthTimer(); !c.closed && c.incoming != nil {
+	c.stopAuthTimer()
+	if !c.closed && c.incoming != nil {
 		c.incoming.End()
 	}
 	c.closed = true

@@ -20,7 +20,7 @@ const (
 	// some kilobytes. Clients that all connect at once wait for each other anyway.
 	maxHandshakes = 256
 	// maxSuspect is the same for a host whose handshakes have failed, plus one for every four clients that are connected from there.
-	// Many clients may share an address with one that has a wrong certificate. Other hosts always find room.
+	// Many clients may share an address with one that has a wrong certificate. Other hosts are never crowded out.
 	maxSuspect = 16
 	// maxPerNode is how many connections a node may begin within handshakeWindow before its host is a suspect, too. A member needs
 	// one, and pauses between its attempts. Somebody who has the key of a former member does not.
@@ -34,7 +34,7 @@ const (
 	minHandshakeWait = time.Second
 	// maxWaiting is the Weight of the handshakes of one host that may wait.
 	maxWaiting = maxHandshakes * int64(WeightQUIC)
-	// overloadThreshold is the number of handshakes from which on a host has to show first that its address is its own.
+	// overloadThreshold is the number of handshakes at which address validation begins.
 	overloadThreshold = 16
 )
 
@@ -81,7 +81,7 @@ func (h *handshakes) begin(host netip.Prefix) *handshake {
 // mayBegin reports whether a host may begin another handshake.
 func (h *handshakes) mayBegin(host netip.Prefix) bool {
 	h.forget()
-	// Good clients give handshakes up, too, when the node is busy. If that slowed their host down, they would give up even more.
+	// Good clients abandon handshakes, too, when the node is busy. If that slowed their host down, they would give up even more.
 	if now := h.clock.Now(); h.suspects.has(host, now) || h.unfinished.has(host, now) && !h.proven.has(host, now) {
 		return h.Fits(host, 1, min(maxHandshakes, maxSuspect+h.open.Of[host]/4))
 	}
@@ -123,7 +123,8 @@ func (h *handshakes) begunBy(node string) (n int) {
 // end is called when the connection to an accepted peer has ended.
 func (h *handshakes) end(s *handshake) {
 	h.open.Add(s.host, -1)
-	if h.forget(); !s.old {
+	h.forget()
+	if !s.old {
 		h.count(s)
 	}
 }

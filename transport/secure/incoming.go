@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// Weight is how many places a waiting handshake takes. It is in proportion to its memory.
+// Weight is the cost of a waiting handshake, proportional to its memory.
 type Weight int64
 
 const (
@@ -26,7 +26,7 @@ type Incoming struct {
 	verified bool
 	weight   Weight
 
-	// These are guarded by all.mu. began is nil while the handshake waits, and turn is closed when the wait is over.
+	// These are guarded by all.mu. began is nil while the handshake waits, and ready is closed when the wait is over.
 	began               *handshake
 	ready               chan struct{}
 	accepted, withdrawn bool
@@ -54,7 +54,7 @@ func (auth *Authenticator) BeginHandshake(ctx context.Context, from net.Addr, ve
 	return a, nil
 }
 
-// Overloaded reports whether so many handshakes count that strangers may be at work.
+// Overloaded reports whether there are enough recent handshakes to suggest an attack.
 func (auth *Authenticator) Overloaded() bool {
 	h := &auth.handshakes
 	h.mu.Lock()
@@ -63,7 +63,7 @@ func (auth *Authenticator) Overloaded() bool {
 	return h.All >= overloadThreshold
 }
 
-// Proceed returns nil when the handshake may go on. It waits for at most two seconds, and no longer than until giveUp is closed.
+// Proceed returns nil when the handshake may continue. It waits for at most two seconds, and no longer than until giveUp is closed.
 func (a *Incoming) Proceed(giveUp <-chan struct{}) error {
 	if a.ready == nil {
 		return nil
@@ -112,7 +112,7 @@ func (a *Incoming) accept(node string) {
 	h.advance(a.host)
 }
 
-// advance begins the waiting handshakes of a host for which there is room, the oldest first.
+// advance begins the waiting handshakes of a host that its limit allows, the oldest first.
 func (h *handshakes) advance(host netip.Prefix) {
 	for len(h.queues[host]) > 0 {
 		next := h.queues[host][0]

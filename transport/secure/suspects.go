@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// suspectFor is for how long at least a host is suspect after a handshake has failed, and for at most twice as long.
+	// suspectFor is how long a host is suspect after a failed handshake. It may last up to twice as long.
 	suspectFor = 30 * time.Second
 	// maxRecentHosts is how many hosts are noted before the oldest are forgotten earlier.
 	maxRecentHosts = 32 << 10

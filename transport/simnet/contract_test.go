@@ -47,7 +47,7 @@ func newWorld(t *testing.T, settings transporttest.Settings, latency time.Durati
 	return transporttest.Fixture{
 		Server:          net.Host("server", simnet.AsNode(transporttest.ServerNode)),
 		Client:          net.Host("client", simnet.AsClient(transporttest.ClientPrincipal)),
-		Stranger:        net.Host("stranger", simnet.AsUntrusted("mallory")),
+		Untrusted:       net.Host("stranger", simnet.AsUntrusted("mallory")),
 		ServerAddress:   "server:0",
 		StrangerAddress: "stranger:0",
 		Nowhere:         "server:9999",

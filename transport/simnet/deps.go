@@ -12,7 +12,7 @@ type Deps struct {
 	// host, which is Mono unless Machine.Clock is another one.
 	Mono clockwork.Clock
 	// Rand makes all random decisions. Only the network may use it. It may be nil if no Quality
-	// needs chance.
+	// needs randomness.
 	Rand *rand.Rand
 	// Trace, if not nil, is called for every event, in order. The network's lock is held during the
 	// call, so Trace must not call the network.

@@ -19,7 +19,7 @@ type Links interface {
 	// the meantime.
 	Join(from, to string)
 	// SetLink sets the quality of a link from now on. It panics if the quality is invalid, or if it
-	// needs chance and Deps.Rand is nil.
+	// needs randomness and Deps.Rand is nil.
 	SetLink(from, to string, q Quality)
 	// ResetConnections breaks every connection between two hosts, no matter which host dialed it.
 	// Both sides lose the connection as soon as the reset can reach them. It returns the number of

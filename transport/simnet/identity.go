@@ -18,10 +18,10 @@ type Identity struct {
 	Principal string
 	// Node is the node ID, or "" if the host is not a cluster node.
 	Node string
-	// Untrusted means that another authority issued the certificate. Other hosts and the stranger
+	// Untrusted means that another authority issued the certificate. This host and the others
 	// refuse each other.
 	Untrusted bool
-	// Serial and Issued are those of the certificate. They may be zero.
+	// Serial and Issued come from the certificate. They may be zero.
 	Serial string
 	Issued time.Time
 }

@@ -16,7 +16,7 @@ const (
 
 	// maxLosses is how often one packet can be lost. A link that loses everything counts as cut.
 	maxLosses = 6
-	// narrowSegment is the maximum size of a segment on a link with limited bandwidth, so that connections take turns.
+	// narrowSegment is the maximum size of a segment on a link with limited bandwidth, so that connections interleave.
 	narrowSegment = 4 << 10
 )
 

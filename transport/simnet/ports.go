@@ -86,7 +86,9 @@ func (n *Net) connect(from, to endpoint) *socket {
 	c := &conn{number: n.lastConn, lastUsed: n.agenda.Now()}
 	here := &socket{net: n, conn: c, local: from, out: n.link(from.host.name, to.host.name), dialed: true}
 	there := &socket{net: n, conn: c, local: to, out: n.link(to.host.name, from.host.name), remote: here}
-	here.remote, here.changed.L, there.changed.L = there, &n.mu, &n.mu
+	here.remote = there
+	here.changed.L = &n.mu
+	there.changed.L = &n.mu
 	n.sockets = append(n.sockets, here)
 	here.send(segmentSyn, nil)
 	return here
@@ -118,7 +120,8 @@ func (l *listener) Accept() (net.Conn, error) {
 	l.changed.L.Lock()
 	defer l.changed.L.Unlock()
 	for {
-		switch l.at.host.run(); {
+		l.at.host.run()
+		switch {
 		case l.closed:
 			return nil, net.ErrClosed
 		case len(l.backlog) > 0:

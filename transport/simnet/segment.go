@@ -49,9 +49,13 @@ func (p *segment) packets() int { return max(1, (len(p.data)+PacketSize-1)/Packe
 
 // send sends a segment with a copy of data.
 func (s *socket) send(kind segmentKind, data []byte) {
-	n, w, now := s.net, s.out, s.net.agenda.Now()
+	n := s.net
+	w := s.out
+	now := s.net.agenda.Now()
 	p := n.take()
-	p.kind, p.from, p.data = kind, s, append(p.data, data...)
+	p.kind = kind
+	p.from = s
+	p.data = append(p.data, data...)
 	n.note(Sent, p)
 	if limit := w.quality.ForgetAfter; s.conn.forgotten || limit > 0 && now-s.conn.lastUsed > limit {
 		probe.Reached(probe.SimnetMiddleboxForgot)

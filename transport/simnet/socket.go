@@ -52,7 +52,8 @@ func (s *socket) Read(p []byte) (int, error) {
 	s.net.mu.Lock()
 	defer s.net.mu.Unlock()
 	for {
-		switch s.local.host.run(); {
+		s.local.host.run()
+		switch {
 		case s.unread.Len() > 0:
 			n, _ := s.unread.Read(p)
 			s.remote.owed -= n
@@ -150,7 +151,7 @@ func (s *socket) close() {
 	s.end(net.ErrClosed)
 }
 
-// abort gives the connection up, and sends a reset.
+// abort drops the connection, and sends a reset.
 func (s *socket) abort() {
 	s.vanish(net.ErrClosed)
 	s.send(segmentReset, nil)
@@ -162,7 +163,7 @@ func (s *socket) breakOff() {
 	s.remote.vanish(syscall.ECONNRESET)
 }
 
-// vanish ends the socket without a word to the peer.
+// vanish ends the socket without notifying the peer.
 func (s *socket) vanish(err error) {
 	s.vanished = true
 	s.end(err)

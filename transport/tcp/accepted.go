@@ -16,12 +16,12 @@ type accepted struct {
 	fair.Tally[netip.Prefix]
 }
 
-// take returns nil if a host may have no more of most sockets. Otherwise it returns the function that gives the place back.
-func (a *accepted) take(from net.Addr, most int) (giveBack func()) {
+// take returns nil if a host has used up its share of limit sockets. Otherwise it returns the function that releases the slot.
+func (a *accepted) take(from net.Addr, limit int) (giveBack func()) {
 	host := secure.HostOf(from)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !a.Fits(host, 1, int64(most/2)) {
+	if !a.Fits(host, 1, int64(limit/2)) {
 		return nil
 	}
 	a.Add(host, 1)
@@ -32,11 +32,11 @@ func (a *accepted) take(from net.Addr, most int) (giveBack func()) {
 	})
 }
 
-// socket returns nil if there is no room for a connection. It then closes it without a word, so that the dialer falls back to QUIC,
+// socket returns nil if the connection exceeds the limit. It then closes it silently, so that the dialer falls back to QUIC,
 // which needs no file descriptor. full is Deps.Full.
-func (a *accepted) socket(raw net.Conn, most int, full func()) *socket {
+func (a *accepted) socket(raw net.Conn, limit int, full func()) *socket {
 	s := newSocket(raw)
-	s.closed = a.take(raw.RemoteAddr(), most)
+	s.closed = a.take(raw.RemoteAddr(), limit)
 	if s.closed != nil {
 		return s
 	}

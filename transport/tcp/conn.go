@@ -167,7 +167,7 @@ func (c *conn) Close(reason string) error {
 	return nil
 }
 
-// lose ends the connection without a word to the peer. The caller holds mu.
+// lose ends the connection without notifying the peer. The caller holds mu.
 func (c *conn) lose(why error) {
 	c.end(fmt.Errorf("%w: %w", transport.ErrLost, why))
 	_ = c.socket.Close()
@@ -178,7 +178,9 @@ func (c *conn) end(err error) {
 	if c.err != nil {
 		return
 	}
-	c.err, c.silent, c.announced = err, 0, nil
+	c.err = err
+	c.silent = 0
+	c.announced = nil
 	c.cancel(err)
 	c.changed.Broadcast()
 	c.parked.wake()

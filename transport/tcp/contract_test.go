@@ -39,7 +39,7 @@ func TestContract(t *testing.T) {
 		return transporttest.Fixture{
 			Server:          newNetwork(t, cfg, tcp.System{}, node),
 			Client:          newNetwork(t, cfg, dialing, client),
-			Stranger:        newNetwork(t, cfg, tcp.System{}, limited),
+			Untrusted:       newNetwork(t, cfg, tcp.System{}, limited),
 			ServerAddress:   "127.0.0.1:0",
 			StrangerAddress: "127.0.0.1:0",
 			Nowhere:         "127.0.0.1:1",

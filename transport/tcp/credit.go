@@ -32,14 +32,14 @@ func (c *conn) has(credit *credit, stream uint32) bool {
 	return credit.left > 0
 }
 
-// offerStreams lets the peer open more streams if there is room, and if the peer will need them soon.
+// offerStreams lets the peer open more streams if the limits allow, and if the peer will need them soon.
 func (c *conn) offerStreams() {
-	room := c.network.cfg.MaxStreams - max(c.theirs, len(c.announced)) // a stream may be over before it is accepted
+	available := c.network.cfg.MaxStreams - max(c.theirs, len(c.announced)) // a stream may be over before it is accepted
 	if c.isClient() {
-		room = min(room, maxAnnounced-len(c.announced))
+		available = min(available, maxAnnounced-len(c.announced))
 	}
-	if more := room - c.offered; more > 0 && (c.wanted || more >= c.offered) {
-		c.offered, c.wanted = room, false
+	if more := available - c.offered; more > 0 && (c.wanted || more >= c.offered) {
+		c.offered, c.wanted = available, false
 		c.send(header{kindCredit, wholeConn, uint32(more)}, nil)
 	}
 }
@@ -72,11 +72,11 @@ func (s *stream) offerBytes() {
 
 // grow enlarges the window if it may, and returns by how many bytes.
 func (s *stream) grow() int {
-	c, most := s.conn, s.conn.network.cfg.MaxStreamWindow
+	c, limit := s.conn, s.conn.network.cfg.MaxStreamWindow
 	if c.isClient() {
-		most = c.network.cfg.StreamWindow
+		limit = c.network.cfg.StreamWindow
 	}
-	more := int(min(growthFactor*int64(s.window), int64(most))) - s.window
+	more := int(min(growthFactor*int64(s.window), int64(limit))) - s.window
 	if c.isClient() && !c.network.growth.change(c.peer.Principal, more) {
 		return 0
 	}

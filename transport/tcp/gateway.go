@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// gatewayWriteTimeout is how long a visitor may take to read one record.
+	// gatewayWriteTimeout is how long a gateway client may take to read one record.
 	gatewayWriteTimeout = 30 * time.Second
-	// gatewayPadding is how many bytes a visitor may add to each record. Java adds 16.
+	// gatewayPadding is how many bytes a gateway client may add to each record. Java adds 16.
 	gatewayPadding = 512
 	// gatewayKeepAlive is the pause between the kernel's keep-alives. Three of them end a connection whose peer has vanished.
 	gatewayKeepAlive = 3 * time.Second
@@ -73,7 +73,7 @@ func (b blocking) Write(p []byte) (n int, err error) {
 			return n, err
 		}
 	}
-	defer time.AfterFunc(gatewayWriteTimeout, func() { _ = b.Close() }).Stop() //nolint:forbidigo // visitors have real sockets
+	defer time.AfterFunc(gatewayWriteTimeout, func() { _ = b.Close() }).Stop() //nolint:forbidigo // gateway connections have real sockets
 	rest, err := b.Conn.Write(p[n:])
 	return n + rest, err
 }

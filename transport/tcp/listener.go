@@ -89,7 +89,7 @@ func (l *listener) run() {
 	}
 }
 
-// take begins the handshake of a socket if there is room for it.
+// take begins the handshake of a socket if MaxSockets allows.
 func (l *listener) take(raw net.Conn) {
 	n := l.network
 	if s := n.accepted.socket(raw, n.cfg.MaxSockets, n.deps.Full); s != nil {

@@ -163,7 +163,8 @@ func (n *Network) start(c *conn) error {
 func (n *Network) untrack(c *conn) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.conns.Remove(c.tracked); n.conns.Len() == 0 && n.timer != nil && n.timer.Stop() {
+	n.conns.Remove(c.tracked)
+	if n.conns.Len() == 0 && n.timer != nil && n.timer.Stop() {
 		n.timer = nil
 	}
 }

@@ -58,7 +58,7 @@ type port struct {
 	PortDeps
 }
 
-// ServePort accepts visitors until the listener is closed. Then it closes the connections that Host has not got yet.
+// ServePort accepts gateway connections until the listener is closed. Then it closes the connections that it has not passed to Serve yet.
 func ServePort(listener net.Listener, cfg PortConfig, deps PortDeps) {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
@@ -116,7 +116,7 @@ func (p *port) refuse(v *secure.GatewayConn, s *socket, why error) {
 	_, _ = io.CopyN(io.Discard, v, maxHandshake)
 }
 
-// handshake passes the connection to the host if TLS succeeds.
+// handshake passes the connection to Serve if TLS succeeds.
 func (p *port) handshake(ctx context.Context, socket net.Conn) error {
 	ctx, cancel := clocks.WithTimeout(ctx, p.Clock, p.HandshakeTimeout, secure.ErrNoAnswer)
 	defer cancel()

@@ -16,7 +16,7 @@ type stream struct {
 	conn    *conn
 	id      uint32
 	purpose transport.Purpose
-	// unannounced says that the peer does not know the stream yet. queued says that it is in conn.turns.
+	// unannounced says that the peer does not know the stream yet. queued says that it is in conn.sendQueue.
 	unannounced, queued bool
 	// ended and peerEnded say which side writes no more. over says that the connection has forgotten the stream.
 	ended, peerEnded, over bool

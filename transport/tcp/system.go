@@ -16,7 +16,7 @@ type System struct {
 
 var _ Sockets = System{}
 
-// noKeepAlives switches those of the kernel off. A connection has its own.
+// noKeepAlives disables the kernel's keep-alives. A connection has its own.
 const noKeepAlives = -1
 
 // Listen implements Sockets. An address is HOST:PORT. HOST is a host of this machine or empty.

@@ -59,7 +59,7 @@ func (t *tuned) peerClosed() (closed bool) {
 }
 
 // call is a system call on a socket that never blocks. The Go scheduler is not told of it. Otherwise it would wake its monitor
-// thread for each message to an idle process, and hand the processor to another thread during a long send.
+// thread for each message to an idle process, and hand the CPU to another thread during a long send.
 type call struct {
 	// try is kept, because a new function value for each call would be allocated.
 	try    func(fd uintptr) bool

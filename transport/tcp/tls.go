@@ -20,7 +20,7 @@ const Protocol = "lockstep-tcp/1"
 const (
 	// admitted is the verdict on a dialer that is accepted. Any other verdict is a secure.Code, followed by the reason.
 	admitted = 0
-	// alertOverloaded ends a handshake for which there is no room. It is TLS's internal_error, as with QUIC.
+	// alertOverloaded ends a handshake that exceeds the limit. It is TLS's internal_error, as with QUIC.
 	alertOverloaded tls.AlertError = 80 //nolint:errname // it is a number of the protocol
 	// maxHandshake is how many bytes a dialer may send before it is verified. crypto/tls would keep 256 KiB of certificates.
 	maxHandshake = 32 << 10
@@ -206,7 +206,7 @@ type limitedConn struct {
 
 func (p *limitedConn) Read(b []byte) (int, error) {
 	if p.left == 0 {
-		return 0, errors.New("too much TLS handshake data")
+		return 0, errors.New("TLS handshake messages are too large, or too many")
 	}
 	n, err := p.Conn.Read(b[:min(len(b), p.left)])
 	p.left -= n

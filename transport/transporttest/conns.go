@@ -39,17 +39,17 @@ func testDialBadAddress(t *testing.T, p *pair) {
 }
 
 func testDialByStranger(t *testing.T, p *pair) {
-	err := p.dialErr(t, p.Stranger, p.listener.Addr())
+	err := p.dialErr(t, p.Untrusted, p.listener.Addr())
 	require.ErrorIs(t, err, transport.ErrRefused)
 	require.ErrorContains(t, err, "certificate")
 
-	client, server := p.dial(t) // the next one accepted is not the stranger
+	client, server := p.dial(t) // the next one accepted is not the untrusted one
 	require.Equal(t, ClientPrincipal, server.Peer().Principal)
 	require.NoError(t, client.Context().Err())
 }
 
 func testDialToStranger(t *testing.T, p *pair) {
-	listener, err := p.Stranger.Listen(p.StrangerAddress)
+	listener, err := p.Untrusted.Listen(p.StrangerAddress)
 	require.NoError(t, err)
 	defer listener.Close()
 	err = p.dialErr(t, p.Client, listener.Addr())

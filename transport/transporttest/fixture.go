@@ -21,8 +21,8 @@ const (
 // Fixture is a network with three identities. Every test gets a new one.
 type Fixture struct {
 	// Server belongs to node ServerNode, and Client to ClientPrincipal. They trust each other.
-	// Stranger has a certificate of another authority.
-	Server, Client, Stranger transport.Network
+	// Untrusted has a certificate of another authority.
+	Server, Client, Untrusted transport.Network
 	// ServerAddress and StrangerAddress are free addresses for listeners.
 	ServerAddress, StrangerAddress string
 	// Nowhere is an address without a listener. BadAddress is a malformed address.
@@ -54,8 +54,8 @@ type Settings struct {
 // megabytes of unread data.
 type Factory func(t *testing.T, settings Settings) Fixture
 
-// patience is how long a test waits for anything before it fails, in real time.
-const patience = 20 * time.Second
+// waitTimeout is how long a test waits for anything before it fails, in real time.
+const waitTimeout = 20 * time.Second
 
 // pair is a Fixture with one connection.
 type pair struct {
@@ -68,7 +68,7 @@ type pair struct {
 func connect(t *testing.T, factory Factory, settings Settings) *pair {
 	t.Helper()
 	w := factory(t, settings)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	t.Cleanup(cancel)
 	listener, err := w.Server.Listen(w.ServerAddress)
 	require.NoError(t, err)
@@ -115,7 +115,7 @@ func (w Fixture) eventually(t *testing.T, condition func() bool, what string) {
 	require.Eventually(t, func() bool {
 		w.Elapse()
 		return condition()
-	}, patience, 5*time.Millisecond, what)
+	}, waitTimeout, 5*time.Millisecond, what)
 }
 
 // ended waits for the end of a connection and returns the cause.

@@ -43,12 +43,12 @@ type files struct {
 	position *os.File
 	noted    audit.Position
 
-	// tending is set while a goroutine packs and removes old files. unpacked counts the files that may have been finished
+	// maintaining is set while a goroutine packs and removes old files. unpacked counts the files that may have been finished
 	// since the last one began.
-	tending  atomic.Bool
-	tended   sync.WaitGroup
-	unpacked int
-	tidied   time.Time
+	maintaining atomic.Bool
+	maintenance sync.WaitGroup
+	unpacked    int
+	tidied      time.Time
 	// sleep waits while a file is packed. It returns an error if the log is being closed.
 	sleep func(time.Duration) error
 }
@@ -93,7 +93,9 @@ func (f *files) reopen() error {
 	if f.file != nil {
 		f.file.Close()
 	}
-	f.file, f.size, f.opened = file, info.Size(), time.Now()
+	f.file = file
+	f.size = info.Size()
+	f.opened = time.Now()
 	var end [1]byte
 	if _, err := file.ReadAt(end[:], f.size-1); err == nil && end[0] != '\n' {
 		return f.write([]byte("\n"))
@@ -131,7 +133,7 @@ func LastEpoch(directory string) uint64 {
 
 func positionIn(file io.ReaderAt) audit.Position {
 	var text [64]byte
-	n, _ := file.ReadAt(text[:], 0) // a short file is no error here
+	n, _ := file.ReadAt(text[:], 0) // a short file is not an error here
 	var p audit.Position
 	if _, err := fmt.Sscanf(string(text[:n]), "%d %d", &p.Epoch, &p.Index); err != nil {
 		return audit.Position{}
@@ -139,10 +141,10 @@ func positionIn(file io.ReaderAt) audit.Position {
 	return p
 }
 
-// note saves how far the node has got.
+// note saves how far the node has received.
 func (f *files) note(through audit.Position) {
 	if through != f.noted {
-		// A wrong position only reports a gap that is none.
+		// A wrong position only reports a false gap.
 		_, _ = f.position.WriteAt(fmt.Appendf(nil, "%20d %20d\n", through.Epoch, through.Index), 0)
 		f.noted = through
 	}
@@ -184,14 +186,14 @@ func (f *files) write(lines []byte) error {
 // records that come faster than that wait in memory, where each account has its share, and not on the disk.
 func (f *files) rotate() error {
 	if f.unpacked == maxUnpacked {
-		f.tended.Wait()
+		f.maintenance.Wait()
 		f.unpacked = 0
 	}
 	f.unpacked++
 	if err := f.name(); err != nil {
 		return err
 	}
-	f.tend()
+	f.maintain()
 	return nil
 }
 
@@ -199,7 +201,7 @@ func (f *files) rotate() error {
 func (f *files) name() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	old, err := f.old()
+	old, err := f.rotated()
 	if err != nil {
 		return err
 	}
@@ -216,7 +218,7 @@ func (f *files) name() error {
 }
 
 func (f *files) close() error {
-	f.tended.Wait()
+	f.maintenance.Wait()
 	return errors.Join(f.file.Close(), f.position.Close())
 }
 

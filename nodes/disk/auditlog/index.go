@@ -33,7 +33,7 @@ const (
 	slack = time.Hour
 )
 
-// extent says what a file or a block has.
+// extent summarizes a file or a block.
 type extent struct {
 	// First is the position of the first record, and End the time of the latest.
 	First audit.Position `json:"first"`
@@ -49,7 +49,8 @@ func extentOf(text []byte, each func(line []byte, s *audit.Scanner)) extent {
 	var s audit.Scanner
 	for line := range bytes.Lines(text) {
 		of := s.Account.Of
-		if s.Scan(line); e.Of == nil || s.Account.Of != of || s.Gap || s.Time.After(e.End) {
+		s.Scan(line)
+		if e.Of == nil || s.Account.Of != of || s.Gap || s.Time.After(e.End) {
 			e.add(extent{End: s.Time, Of: []audit.Action{s.Account.Of}, Gaps: s.Gap})
 		}
 		each(line, &s)
@@ -79,7 +80,7 @@ func (e *extent) mayHave(q *audit.Query) bool {
 // block is a part of a file that can be read without the others.
 type block struct {
 	extent
-	// Keys has what the lines are found by.
+	// Keys holds the index keys of the lines.
 	Keys keySet `json:"keys"`
 
 	// text has the lines of a block that is being packed. Other blocks have a place in a file.
@@ -99,9 +100,9 @@ func (b *block) mayHave(q *audit.Query) bool {
 		(len(q.Actions) == 0 || slices.ContainsFunc(q.Actions, func(a audit.Action) bool { return b.Keys.has(hash(string(a))) }))
 }
 
-// read appends the lines of the block to a buffer, or the first most bytes of them. The end of a damaged block is missing.
-func (b *block) read(to *bytes.Buffer, most int64) {
-	_, _ = io.CopyN(to, unpacked(b.file.Name(), io.NewSectionReader(b.file, b.at, b.size)), most) // what can be read counts
+// read appends the lines of the block to a buffer, or the first limit bytes of them. The end of a damaged block is missing.
+func (b *block) read(to *bytes.Buffer, limit int64) {
+	_, _ = io.CopyN(to, unpacked(b.file.Name(), io.NewSectionReader(b.file, b.at, b.size)), limit) // what can be read counts
 }
 
 // maxFileBytes bounds how much of a file is searched. It is several times what files have.

@@ -17,7 +17,7 @@ import (
 
 // Config configures a Log.
 type Config struct {
-	// Node and Epoch are those of the node's data.
+	// Node and Epoch identify the node and its data.
 	Node  string
 	Epoch uint64
 	// Directory holds the files.
@@ -39,13 +39,13 @@ func (c *Config) fileSize() uint64 { return min(maxFile, c.Total/32) }
 const (
 	// linger is how long records wait for more before they are written.
 	linger = 100 * time.Millisecond
-	// lookEvery is how often the log notes how far the node has got, and looks for files that are too old.
-	lookEvery = time.Second
+	// checkInterval is how often the log notes how far the node has received, and looks for files that are too old.
+	checkInterval = time.Second
 	// searchTime bounds one page of a search, and the time for which it waits for others. maxSearches bounds those that wait.
 	searchTime  = time.Second
 	maxSearches = 16
-	// complainEvery is the shortest time between two complaints about the disk.
-	complainEvery = time.Minute
+	// warnInterval is the shortest time between two warnings about the disk.
+	warnInterval = time.Minute
 )
 
 // errBusy means that too many clients search the audit log.
@@ -72,8 +72,8 @@ type Log struct {
 
 	// These belong to the writing goroutine.
 	translator audit.Translator
-	speller    audit.Encoder
-	// lines holds waiting records, and next is the position of the latest. last is that of the last record in the
+	encoder    audit.Encoder
+	// lines holds waiting records, and next is the position of the latest. last is the position of the last record in the
 	// file.
 	lines      []byte
 	waiting    uint64
@@ -81,7 +81,7 @@ type Log struct {
 	// lost counts the records after last that could not be written, and lostThrough is the last of them.
 	lost        uint64
 	lostThrough audit.Position
-	complained  time.Time
+	warned      time.Time
 	// unwritten is the sum of all that were lost.
 	unwritten atomic.Uint64
 }
@@ -121,7 +121,7 @@ func (l *Log) Close() error {
 
 // run writes batches until the log is closed.
 func (l *Log) run() {
-	ticker := time.NewTicker(lookEvery)
+	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
 	var batch audit.Batch
 	for {
@@ -149,7 +149,7 @@ func (l *Log) run() {
 // records again.
 func (l *Log) write(batch audit.Batch) {
 	l.translator.Records(batch, func(r *audit.Record) {
-		l.lines, l.waiting = l.speller.AppendLine(l.lines, r), l.waiting+1
+		l.lines, l.waiting = l.encoder.AppendLine(l.lines, r), l.waiting+1
 		l.next = r.Position
 		if len(l.lines) >= writeBytes {
 			l.flush()
@@ -187,14 +187,14 @@ func (l *Log) flush() {
 	} else {
 		l.lost, l.lostThrough = l.lost+l.waiting, l.next
 		l.unwritten.Add(l.waiting)
-		l.complain(err)
+		l.warn(err)
 	}
 	l.lines, l.waiting = l.lines[:0], 0
 }
 
-func (l *Log) complain(err error) {
-	if now := time.Now(); now.Sub(l.complained) >= complainEvery {
-		l.complained = now
+func (l *Log) warn(err error) {
+	if now := time.Now(); now.Sub(l.warned) >= warnInterval {
+		l.warned = now
 		l.logger.Warn("the audit log has a gap; the service is not affected", "directory", l.cfg.Directory, "lost", l.lost, "reason", err)
 	}
 }
@@ -210,34 +210,34 @@ func (l *Log) Note(r audit.Record) {
 	}
 }
 
-// Lost implements audit.Log. Refusals that came too fast are no loss: anybody can cause them, and the log counts them.
+// Lost implements audit.Log. Refusals that came too fast are not a loss: anybody can cause them, and the log counts them.
 func (l *Log) Lost() uint64 {
 	l.counting.Lock()
 	defer l.counting.Unlock()
 	return l.Dropped() - l.thinned + l.unwritten.Load()
 }
 
-// Search implements audit.Log. It always finds out something, or says that it has not begun: it never takes a busy log for
-// an empty one.
+// Search implements audit.Log. It either makes progress or reports that it has not started, so a busy log never looks
+// empty.
 func (l *Log) Search(ctx context.Context, q audit.Query) (audit.Found, error) {
 	others := l.searches.Add(1)
 	defer l.searches.Add(-1)
 	if others > maxSearches {
 		return audit.Found{}, errBusy
 	}
-	most := searchTime
+	limit := searchTime
 	if q.Timeout > 0 {
-		most = min(most, q.Timeout)
+		limit = min(limit, q.Timeout)
 	}
-	turn, cancel := context.WithTimeout(ctx, most)
+	waitCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	select {
 	case l.searching <- struct{}{}:
 		defer func() { <-l.searching }()
-	case <-turn.Done():
+	case <-waitCtx.Done():
 		return audit.Found{Next: q.Start()}, nil
 	}
-	ctx, end := context.WithTimeout(ctx, most/time.Duration(others)) // so that each has its turn
+	ctx, end := context.WithTimeout(ctx, limit/time.Duration(others)) // concurrent searches share the time
 	defer end()
 	parts, done, err := l.files.parts(&q)
 	if err != nil {

@@ -123,10 +123,10 @@ func TestOldFilesArePackedAndDeletedInTime(t *testing.T) {
 			require.NoError(t, f.write(audit.AppendLine(nil, &audit.Record{Time: time.Now(), Action: audit.Granted})))
 			time.Sleep(25 * time.Hour)
 		}
-		f.tend()
-		f.tended.Wait()
+		f.maintain()
+		f.maintenance.Wait()
 		var names []string
-		old, err := f.old()
+		old, err := f.rotated()
 		require.NoError(t, err)
 		for _, o := range old {
 			names = append(names, o.name)
@@ -172,7 +172,7 @@ func TestReplacedFilesDoNotCount(t *testing.T) {
 	} {
 		require.NoError(t, os.WriteFile(join(cfg.Directory, name), nil, 0o600))
 	}
-	old, err := l.files.old()
+	old, err := l.files.rotated()
 	require.NoError(t, err)
 	var names []string
 	for _, o := range old {

@@ -28,7 +28,7 @@ const (
 // errStopped means that the log is being closed.
 var errStopped = errors.New("the log is being closed")
 
-// summary says what a packed file has. It is in the header of the first block, so nobody has to unpack the file to know it.
+// summary describes a packed file. It is in the header of the first block, so nobody has to unpack the file to know it.
 type summary struct {
 	Format int `json:"format"`
 	extent
@@ -44,7 +44,7 @@ type accountID uint64
 
 func idOf(a audit.Account) accountID { return accountID(hash(string(a.Of) + " " + a.Principal)) }
 
-// hash is FNV-1a, as in hash/fnv, for texts of which there are many.
+// hash is FNV-1a, as in hash/fnv, without allocations.
 func hash[T string | []byte](text T) uint64 {
 	h := uint64(14695981039346656037)
 	for i := range len(text) {
@@ -78,7 +78,7 @@ func (s *summary) field(all map[audit.Account]int) ([]byte, error) {
 // summaryMark marks the summary in the header of a packed file.
 const summaryMark = "LS"
 
-// packer has the memory for packing a file. It takes one block at a time, which fits into the cache of a processor.
+// packer has the memory for packing a file. It takes one block at a time, which fits into the cache of a CPU.
 type packer struct {
 	lines *bufio.Reader
 	gzip  *gzip.Writer
@@ -123,7 +123,8 @@ func (p *packer) pack(lines io.Reader, work *throttle) error {
 			break
 		}
 		b := describe(text, accounts, work)
-		if s.count(&b); first.text == nil {
+		s.count(&b)
+		if first.text == nil {
 			p.first = append(p.first[:0], text...)
 			first, first.text = b, p.first
 		} else if err := b.pack(&p.tail, p.gzip, nil /* fields */, work); err != nil {
@@ -137,7 +138,7 @@ func (p *packer) pack(lines io.Reader, work *throttle) error {
 	return first.pack(&p.head, p.gzip, about, work)
 }
 
-// pack writes a packed file. It takes a small part of one processor.
+// pack writes a packed file. It takes a small part of one CPU.
 func (f *files) pack(path string, lines io.Reader) error {
 	p := packers.Get().(*packer)
 	defer packers.Put(p)

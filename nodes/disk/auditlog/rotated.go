@@ -30,11 +30,11 @@ const (
 	maxUnpacked = 2
 )
 
-// oldName matches the names of finished files. Their numbers rise, so their order does not depend on a clock. A file
+// rotatedName matches the names of finished files. Their numbers rise, so their order does not depend on a clock. A file
 // that replaces several has the first and the last of their numbers.
-var oldName = regexp.MustCompile(`^audit\.(?:(\d{6,})-)?(\d{6,})\.log(\.gz)?$`)
+var rotatedName = regexp.MustCompile(`^audit\.(?:(\d{6,})-)?(\d{6,})\.log(\.gz)?$`)
 
-type oldFile struct {
+type rotatedFile struct {
 	name        string
 	first, last int
 	size        int64
@@ -43,16 +43,16 @@ type oldFile struct {
 	*summary
 }
 
-// old lists the finished files, the oldest first. It deletes those whose records another file has, which a crash can
-// leave. Only the goroutine of tend may call it without mu.
-func (f *files) old() ([]oldFile, error) {
+// rotated lists the finished files, the oldest first. It deletes those whose records another file has, which a crash can
+// leave. Only the goroutine of maintain may call it without mu.
+func (f *files) rotated() ([]rotatedFile, error) {
 	entries, err := os.ReadDir(f.cfg.Directory)
 	if err != nil {
 		return nil, err
 	}
-	var all []oldFile
+	var all []rotatedFile
 	for _, e := range entries {
-		m := oldName.FindStringSubmatch(e.Name())
+		m := rotatedName.FindStringSubmatch(e.Name())
 		if m == nil {
 			continue
 		}
@@ -61,17 +61,17 @@ func (f *files) old() ([]oldFile, error) {
 		if err != nil || wrong != nil {
 			continue // it has just been deleted, or is not ours
 		}
-		o := oldFile{name: e.Name(), first: last, last: last, size: info.Size(), at: info.ModTime()}
+		o := rotatedFile{name: e.Name(), first: last, last: last, size: info.Size(), at: info.ModTime()}
 		if m[1] != "" {
 			o.first, _ = strconv.Atoi(m[1])
 		}
 		all = append(all, o)
 	}
-	slices.SortFunc(all, func(a, b oldFile) int {
+	slices.SortFunc(all, func(a, b rotatedFile) int {
 		return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(b.last, a.last), strings.Compare(b.name, a.name))
 	})
 	through := 0
-	return slices.DeleteFunc(all, func(o oldFile) bool {
+	return slices.DeleteFunc(all, func(o rotatedFile) bool {
 		if o.last <= through {
 			os.Remove(join(f.cfg.Directory, o.name))
 			return true
@@ -82,7 +82,7 @@ func (f *files) old() ([]oldFile, error) {
 }
 
 // summarized adds their summaries to finished files.
-func (f *files) summarized(old []oldFile) []oldFile {
+func (f *files) summarized(old []rotatedFile) []rotatedFile {
 	for i := range old {
 		if file, err := os.Open(join(f.cfg.Directory, old[i].name)); err == nil {
 			old[i].summary = summaryOf(file)
@@ -111,15 +111,15 @@ func (f *files) parts(q *audit.Query) (parts audit.Parts, done func(), err error
 				continue
 			}
 			for k, b := range slices.Backward(blocksOf(file)) {
-				most := int64(maxFileBytes)
+				limit := int64(maxFileBytes)
 				if !b.mayHave(q) {
 					if i+k > 0 {
 						continue
 					}
-					most = 2 * audit.MaxLine // the first record says where the log begins
+					limit = 2 * audit.MaxLine // the first record says where the log begins
 				}
 				text.Reset()
-				b.read(&text, most)
+				b.read(&text, limit)
 				if !yield(text.Bytes(), nil) {
 					return
 				}
@@ -132,11 +132,11 @@ func (f *files) parts(q *audit.Query) (parts audit.Parts, done func(), err error
 func (f *files) openAll() (opened []*os.File, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	old, err := f.old()
+	old, err := f.rotated()
 	if err != nil {
 		return nil, err
 	}
-	for _, o := range append(old, oldFile{name: current}) {
+	for _, o := range append(old, rotatedFile{name: current}) {
 		file, err := os.Open(join(f.cfg.Directory, o.name))
 		if errors.Is(err, os.ErrNotExist) {
 			continue
@@ -153,18 +153,18 @@ func (f *files) openAll() (opened []*os.File, err error) {
 func (f *files) tidy() {
 	if time.Since(f.tidied) >= tidyEvery {
 		f.tidied = time.Now()
-		f.tend()
+		f.maintain()
 	}
 }
 
-// tend packs finished files and removes what is too old or too much, on its own goroutine. A failure is no harm: the
+// maintain packs finished files and removes what is too old or too much, on its own goroutine. A failure is harmless: the
 // next call tries again.
-func (f *files) tend() {
-	if f.tending.Swap(true) {
+func (f *files) maintain() {
+	if f.maintaining.Swap(true) {
 		return
 	}
-	f.tended.Go(func() {
-		defer f.tending.Store(false)
+	f.maintenance.Go(func() {
+		defer f.maintaining.Store(false)
 		err := f.packAll()
 		if err == nil {
 			err = f.share()
@@ -177,14 +177,14 @@ func (f *files) tend() {
 
 // packAll packs the finished files, and deletes those that are too old.
 func (f *files) packAll() error {
-	old, err := f.old()
+	old, err := f.rotated()
 	if err != nil {
 		return err
 	}
 	for _, o := range slices.Backward(old) { // the latest are searched first
 		switch {
 		case time.Since(f.begun) >= clockTrust && time.Since(o.at) > f.cfg.Keep:
-			err = f.replace([]oldFile{o}, nil)
+			err = f.replace([]rotatedFile{o}, nil)
 		case o.size == 0:
 		case !strings.HasSuffix(o.name, packed):
 			err = f.packNew(o)
@@ -196,18 +196,18 @@ func (f *files) packAll() error {
 	return nil
 }
 
-func (f *files) packNew(o oldFile) error {
+func (f *files) packNew(o rotatedFile) error {
 	file, err := os.Open(join(f.cfg.Directory, o.name))
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	return f.replace([]oldFile{o}, file)
+	return f.replace([]rotatedFile{o}, file)
 }
 
 // reportUnsupported logs an error for each packed file without a valid summary. Such a file must not keep the node from starting.
 func (f *files) reportUnsupported(logger *slog.Logger) {
-	old, _ := f.old() // Open has just listed them
+	old, _ := f.rotated() // Open has just listed them
 	for _, o := range f.summarized(old) {
 		if strings.HasSuffix(o.name, packed) && o.summary == nil {
 			logger.Error("an audit file is damaged or has an unsupported format; it slows searches and escapes the size limit: move it away",
@@ -217,23 +217,23 @@ func (f *files) reportUnsupported(logger *slog.Logger) {
 }
 
 // prune deletes the oldest files until the rest is small enough.
-func (f *files) prune(most uint64) {
-	old, err := f.old()
+func (f *files) prune(limit uint64) {
+	old, err := f.rotated()
 	if err != nil {
 		return
 	}
 	total := f.cfg.fileSize() // the current file
 	for _, o := range slices.Backward(old) {
 		total += uint64(o.size)
-		if total > most {
-			_ = f.replace([]oldFile{o}, nil) // the next call tries again
+		if total > limit {
+			_ = f.replace([]rotatedFile{o}, nil) // the next call tries again
 		}
 	}
 }
 
 // read returns the lines of a finished file. The end of a damaged file is missing. An error means that the file may
 // still be whole.
-func (f *files) read(o oldFile) ([]byte, error) {
+func (f *files) read(o rotatedFile) ([]byte, error) {
 	file, err := os.Open(join(f.cfg.Directory, o.name))
 	if err != nil {
 		return nil, err
@@ -246,8 +246,8 @@ func (f *files) read(o oldFile) ([]byte, error) {
 	return text, nil
 }
 
-// replace puts one packed file with these lines in the place of adjacent files. If lines is nil, it deletes the files.
-func (f *files) replace(old []oldFile, lines io.Reader) error {
+// replace replaces adjacent files by one packed file with these lines. If lines is nil, it deletes the files.
+func (f *files) replace(old []rotatedFile, lines io.Reader) error {
 	from, to := old[0], old[len(old)-1]
 	name := fmt.Sprintf("audit.%06d.log", to.last)
 	if from.first < to.last {

@@ -11,7 +11,7 @@ import (
 	"lockstep/nodes/audit"
 )
 
-// A full log makes room at the cost of the account that uses most of it. So nobody can displace the records of others, and
+// A full log frees space at the cost of the account that uses most of it. So nobody can displace the records of others, and
 // whoever writes little keeps everything. The account loses its oldest records, except the first of each file, so that
 // what somebody did before a flood remains when the flood itself is gone.
 const (
@@ -24,11 +24,13 @@ const (
 // part is what a file has of one account.
 type part struct{ file, bytes int }
 
-// cut decides what to remove from packed files, given the oldest first, until they take at most most bytes. For each
+// cut decides what to remove from packed files, given the oldest first, until they take at most limit bytes. For each
 // file, it returns how many bytes remain of the accounts that lose something there. It returns nil if nothing can be
 // removed.
-func cut(files []oldFile, most int64) (cuts []map[accountID]int) {
-	total, parts, used := 0.0, map[accountID][]*part{}, map[accountID]float64{}
+func cut(files []rotatedFile, limit int64) (cuts []map[accountID]int) {
+	total := 0.0
+	parts := map[accountID][]*part{}
+	used := map[accountID]float64{}
 	size := func(p *part) float64 {
 		return float64(files[p.file].size) * float64(p.bytes) / float64(files[p.file].Bytes)
 	}
@@ -39,13 +41,14 @@ func cut(files []oldFile, most int64) (cuts []map[accountID]int) {
 			parts[id], used[id] = append(parts[id], p), used[id]+size(p)
 		}
 	}
-	for total > float64(most) && len(parts) > 0 {
+	for total > float64(limit) && len(parts) > 0 {
 		id := largest(used)
 		// Small parts are from before a flood, or the beginnings that remain of it.
 		i := slices.IndexFunc(parts[id], func(p *part) bool { return 4*size(p)*float64(len(parts[id])) >= used[id] })
 		p := parts[id][i]
 		before := size(p)
-		if p.bytes /= firstPart; p.bytes < firstBytes {
+		p.bytes /= firstPart
+		if p.bytes < firstBytes {
 			p.bytes = 0
 			parts[id] = slices.Delete(parts[id], i, i+1)
 		}
@@ -68,7 +71,7 @@ func cut(files []oldFile, most int64) (cuts []map[accountID]int) {
 // largest returns the account that uses most.
 func largest(used map[accountID]float64) (id accountID) {
 	for a, n := range used {
-		if most, some := used[id]; !some || n > most || n == most && a < id {
+		if limit, some := used[id]; !some || n > limit || n == limit && a < id {
 			id = a
 		}
 	}
@@ -78,19 +81,19 @@ func largest(used map[accountID]float64) (id accountID) {
 // share removes records until the log has its size.
 func (f *files) share() error {
 	for {
-		old, err := f.old()
+		old, err := f.rotated()
 		if err != nil {
 			return err
 		}
-		total, most := int64(0), int64(f.cfg.Total-(1+maxUnpacked)*f.cfg.fileSize())
-		old = slices.DeleteFunc(f.summarized(old), func(o oldFile) bool { return o.summary == nil })
+		total, limit := int64(0), int64(f.cfg.Total-(1+maxUnpacked)*f.cfg.fileSize())
+		old = slices.DeleteFunc(f.summarized(old), func(o rotatedFile) bool { return o.summary == nil })
 		for _, o := range old {
 			total += o.size
 		}
-		if total <= most {
+		if total <= limit {
 			return nil
 		}
-		if cuts := cut(old, most); cuts != nil {
+		if cuts := cut(old, limit); cuts != nil {
 			err = f.condense(old, cuts)
 		} else {
 			err = f.replace(old[:1], nil)
@@ -103,9 +106,11 @@ func (f *files) share() error {
 
 // condense carries out cuts. What remains of adjacent files becomes one file, because there would be more and more small
 // ones. A file has the records of a day at most, so that they can be deleted in time.
-func (f *files) condense(old []oldFile, cuts []map[accountID]int) error {
+func (f *files) condense(old []rotatedFile, cuts []map[accountID]int) error {
 	for from := 0; from < len(old); {
-		to, length, changed := from, 0, false
+		to := from
+		length := 0
+		changed := false
 		for ; to < len(old); to++ {
 			rest := old[to].Bytes
 			for id, keep := range cuts[to] {
@@ -158,7 +163,7 @@ func (x *excerpt) add(text []byte, s *summary, cuts map[accountID]int) {
 			id = idOf(account)
 		}
 		had[id] += len(line)
-		if most, less := cuts[id]; gap && account.Of != "" || !gap && less && had[id] > most {
+		if limit, less := cuts[id]; gap && account.Of != "" || !gap && less && had[id] > limit {
 			x.leaveOut(id, account, line)
 			continue
 		}
@@ -183,7 +188,9 @@ func (x *excerpt) leaveOut(id accountID, account audit.Account, line []byte) {
 	if r.Action != audit.Gap {
 		after := r.Position
 		after.N -= min(after.N, 1)
-		r.Lost, r.After, r.Since = r.Lost+1, &after, r.Time
+		r.Lost = r.Lost + 1
+		r.After = &after
+		r.Since = r.Time
 	}
 	if missing != nil {
 		missing.Lost += r.Lost
@@ -193,7 +200,7 @@ func (x *excerpt) leaveOut(id accountID, account audit.Account, line []byte) {
 		Action: audit.Gap, Of: account.Of, Lost: r.Lost, After: r.After, Since: r.Since, Reason: "they took more than their share of the log",
 	}
 	if account.Principal != "" {
-		missing.Principal = r.Account().Principal // not as the line spells it
+		missing.Principal = r.Account().Principal // not in its JSON-escaped form
 	}
 	x.gaps[id] = missing
 }

@@ -125,15 +125,15 @@ func TestWriterWaitsUntilFilesArePacked(t *testing.T) {
 		cfg := config(t)
 		l := opened(t, cfg)
 		defer l.Close()
-		l.files.tended.Go(func() { // as if it took an hour
-			l.files.tending.Store(true)
+		l.files.maintenance.Go(func() { // as if it took an hour
+			l.files.maintaining.Store(true)
 			time.Sleep(time.Hour)
-			l.files.tending.Store(false)
+			l.files.maintaining.Store(false)
 		})
 		const records = 8_000
 		flood(l, "mallory", records)
 		l.Note(audit.Record{Action: audit.Granted, Principal: "ci"})
-		files, err := l.files.old()
+		files, err := l.files.rotated()
 		require.NoError(t, err)
 		assert.Len(t, files, maxUnpacked)
 		time.Sleep(2 * time.Hour)
@@ -146,9 +146,9 @@ func TestWriterWaitsUntilFilesArePacked(t *testing.T) {
 // Whoever uses no more than an equal share loses nothing, whatever others do.
 func TestProp_EqualSharesAreSafe(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		files, used, total := []oldFile{}, map[accountID]float64{}, int64(0)
+		files, used, total := []rotatedFile{}, map[accountID]float64{}, int64(0)
 		for range rapid.IntRange(1, 20).Draw(t, "files") {
-			o := oldFile{size: rapid.Int64Range(1, 1<<20).Draw(t, "size"), summary: &summary{Accounts: map[accountID]int{}}}
+			o := rotatedFile{size: rapid.Int64Range(1, 1<<20).Draw(t, "size"), summary: &summary{Accounts: map[accountID]int{}}}
 			for range rapid.IntRange(1, 5).Draw(t, "accounts") {
 				n := rapid.IntRange(1, 1<<22).Draw(t, "bytes")
 				o.Accounts[accountID(rapid.IntRange(1, 8).Draw(t, "account"))] += n
@@ -159,15 +159,15 @@ func TestProp_EqualSharesAreSafe(t *testing.T) {
 			}
 			files, total = append(files, o), total+o.size
 		}
-		most := rapid.Int64Range(0, 2*total).Draw(t, "most")
+		limit := rapid.Int64Range(0, 2*total).Draw(t, "most")
 		rest := float64(total)
-		for i, cuts := range cut(files, most) {
+		for i, cuts := range cut(files, limit) {
 			for id, keep := range cuts {
-				require.Greater(t, used[id]*1.001, float64(most)/float64(len(used)))
+				require.Greater(t, used[id]*1.001, float64(limit)/float64(len(used)))
 				rest -= float64(files[i].size) * float64(files[i].Accounts[id]-keep) / float64(files[i].Bytes)
 			}
 		}
-		require.LessOrEqual(t, rest, float64(most)+1)
+		require.LessOrEqual(t, rest, float64(limit)+1)
 	})
 }
 

@@ -17,7 +17,7 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-// Contents is what the data directory of a stopped node has.
+// Contents is the state in a stopped node's data directory.
 type Contents struct {
 	epoch.State
 	Identity disk.Identity
@@ -41,7 +41,9 @@ func Read(directory string, logger *slog.Logger) (Contents, error) {
 		return Contents{}, err
 	}
 	cfg := disk.DefaultConfig()
-	cfg.Directory, cfg.Identity, cfg.MinFree = directory, identity, 0
+	cfg.Directory = directory
+	cfg.Identity = identity
+	cfg.MinFree = 0
 	d, err := disk.Open(cfg, logger)
 	if err != nil {
 		return Contents{}, err

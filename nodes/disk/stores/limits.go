@@ -8,6 +8,6 @@ const (
 	maxSnapshotMeta = 4 << 20
 	// writeBuffer is the size of the buffer for writing a snapshot.
 	writeBuffer = 256 << 10
-	// settlePiece is the number of bytes that settle rewrites at once.
-	settlePiece = 64 << 10
+	// resyncChunk is the number of bytes that resync rewrites at once.
+	resyncChunk = 64 << 10
 )

@@ -15,20 +15,20 @@ import (
 
 // A snapshot file has this format:
 //
-//	magic (8), data, description (JSON), foot
-//	foot  length of the data (8), of the description (4), crc32c (4), magic (8)
+//	magic (8), data, description (JSON), footer
+//	footer  length of the data (8), of the description (4), crc32c (4), magic (8)
 //
-// Integers are big endian. The checksum covers everything before it. A truncated file has no foot.
+// Integers are big endian. The checksum covers everything before it. A truncated file has no footer.
 const (
-	snapshotMagic = "LKSNAP01"
-	snapshotFoot  = 8 + 4 + 4 + len(snapshotMagic)
+	snapshotMagic  = "LKSNAP01"
+	snapshotFooter = 8 + 4 + 4 + len(snapshotMagic)
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// writeFoot writes the description and the foot. sum returns the checksum of everything written so
+// writeFooter writes the description and the footer. sum returns the checksum of everything written so
 // far.
-func writeFoot(w io.Writer, meta raft.SnapshotMeta, sum func() (uint32, error)) error {
+func writeFooter(w io.Writer, meta raft.SnapshotMeta, sum func() (uint32, error)) error {
 	description, err := json.Marshal(meta)
 	if err != nil {
 		return err
@@ -73,11 +73,11 @@ func (f *openFile) meta() (*raft.SnapshotMeta, error) {
 		return nil, fmt.Errorf("%w: snapshot %s: %s", ErrDamaged, f.path, fmt.Sprintf(format, args...))
 	}
 	size := f.Size()
-	if size < int64(len(snapshotMagic)+snapshotFoot) {
+	if size < int64(len(snapshotMagic)+snapshotFooter) {
 		return damaged("too short (%d bytes)", size)
 	}
-	foot := make([]byte, snapshotFoot)
-	if _, err := f.ReadAt(foot, size-int64(snapshotFoot)); err != nil {
+	foot := make([]byte, snapshotFooter)
+	if _, err := f.ReadAt(foot, size-int64(snapshotFooter)); err != nil {
 		return nil, fmt.Errorf("disk: %w", err)
 	}
 	if string(foot[16:]) != snapshotMagic {
@@ -85,7 +85,7 @@ func (f *openFile) meta() (*raft.SnapshotMeta, error) {
 	}
 	data, described := binary.BigEndian.Uint64(foot), int64(binary.BigEndian.Uint32(foot[8:]))
 	if described > maxSnapshotMeta || data > uint64(size) ||
-		int64(len(snapshotMagic))+int64(data)+described+int64(snapshotFoot) != size {
+		int64(len(snapshotMagic))+int64(data)+described+int64(snapshotFooter) != size {
 		return damaged("its parts do not add up to its size")
 	}
 	description := make([]byte, described)

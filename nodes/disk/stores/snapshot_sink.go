@@ -56,7 +56,7 @@ func (k *snapshotSink) Close() error {
 }
 
 func (k *snapshotSink) finish() error {
-	if err := writeFoot(k.to, k.meta, func() (uint32, error) {
+	if err := writeFooter(k.to, k.meta, func() (uint32, error) {
 		err := k.to.Flush()
 		return k.sum.Sum32(), err
 	}); err != nil {

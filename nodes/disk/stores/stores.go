@@ -64,7 +64,7 @@ func openLog(cfg Config) (*log, error) {
 	turn := new(rotation)
 	filer := filer{segment.NewFiler(cfg.LogDir, files), turn}
 	meta := rotatedMeta{cfg.Meta, turn}
-	if err := settle(meta, cfg.Files, cfg.LogDir); err != nil {
+	if err := resync(meta, cfg.Files, cfg.LogDir); err != nil {
 		return nil, openError(cfg.LogDir, err)
 	}
 	if err := finishSeal(meta, filer, cfg.LogDir, cfg.Clock); err != nil {

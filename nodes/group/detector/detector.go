@@ -128,7 +128,9 @@ func (d *Detector) tick(worth int) {
 	d.contact, d.heard = contact, d.heard || fresh
 	switch term := d.raft.Term(); {
 	case term != d.term || leader != d.leader:
-		d.term, d.leader, d.misses = term, leader, 0
+		d.term = term
+		d.leader = leader
+		d.misses = 0
 	case d.heard:
 		// The bound keeps the silence of a broken link from counting as slowness.
 		d.slowest, d.misses = min(max(d.slowest, d.misses), d.cfg.Misses), 0

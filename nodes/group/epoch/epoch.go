@@ -17,7 +17,7 @@ var (
 	// ErrClock is returned by Begin if the clock is behind the time at which the state was saved, and
 	// Config.AboveToken is 0.
 	ErrClock = errors.New("epoch: the clock is wrong")
-	// ErrMembers is returned by Begin if the node is no member of the new cluster.
+	// ErrMembers is returned by Begin if the node is not a member of the new cluster.
 	ErrMembers = errors.New("epoch: wrong members")
 )
 
@@ -42,10 +42,10 @@ type Config struct {
 	Cluster, Node string
 	// Members maps all nodes, including Node, to their addresses. The other nodes copy the state.
 	Members map[string]string
-	// Others maps the other members of the old cluster to their addresses, if the node goes on alone. The node
+	// Others maps the other members of the old cluster to their addresses, if the node continues alone. The node
 	// asks them whether one of them does, too.
 	Others map[string]string
-	// Now is the present time.
+	// Now is the current time.
 	Now time.Time
 	// AboveToken is a token that was issued after the state was saved, or 0 if none is known. Tokens
 	// of the new epoch are higher even if the clocks were wrong.
@@ -107,7 +107,9 @@ func Begin(stores raftwire.Stores, s State, cfg Config) (Begun, error) {
 		}
 		member := raftwire.Server{Node: node, Address: address, Joining: true}
 		if node == cfg.Node {
-			member.Disk, member.Voter, member.Joining = id.Disk, true, false
+			member.Disk = id.Disk
+			member.Voter = true
+			member.Joining = false
 		}
 		start.Servers = append(start.Servers, member)
 	}

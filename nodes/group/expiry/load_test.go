@@ -14,10 +14,10 @@ func TestLoadLengthensUntilDelaysDoNoHarm(t *testing.T) {
 	asked := expiry.Terms{TTL: ttl, Grace: 4 * time.Second}
 	times := func(n time.Duration) expiry.Terms { return expiry.Terms{TTL: n * ttl, Grace: n * 4 * time.Second} }
 	for name, c := range map[string]struct {
-		most  int
-		delay time.Duration
-		has   expiry.Terms
-		want  time.Duration // factor; 0 if the TTL does not change
+		maxFactor int
+		delay     time.Duration
+		has       expiry.Terms
+		want      time.Duration // factor; 0 if the TTL does not change
 	}{
 		"quick":           {4, 500 * time.Millisecond, asked, 0},
 		"slow":            {4, 501 * time.Millisecond, asked, 2},
@@ -27,7 +27,7 @@ func TestLoadLengthensUntilDelaysDoNoHarm(t *testing.T) {
 		"odd limit":       {3, time.Minute, times(2), 3},
 		"switched off":    {1, time.Minute, asked, 0},
 	} {
-		load := expiry.NewLoad(c.most)
+		load := expiry.NewLoad(c.maxFactor)
 		load.Took(c.delay, time.Second)
 		longer, needed := load.Longer(c.has, asked, time.Second)
 		assert.Equal(t, c.want > 0, needed, name)

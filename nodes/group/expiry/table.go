@@ -63,7 +63,7 @@ type lease struct {
 	silences uint64
 	// expiring is set before ExpireSession is proposed.
 	expiring bool
-	// postponed is until when its silence is not recorded, because there are too many others.
+	// postponed is the time before which its silence is not recorded, because there are too many others.
 	postponed Instant
 	// wake is when Advance checks the lease next. It may be too early, but never too late.
 	wake Instant
@@ -301,7 +301,7 @@ func (t *Table) Plan() (Instant, bool) {
 	return t.planned, true
 }
 
-// Next is Plan without an effect. It returns Never if nothing is pending.
+// Next is like Plan, but has no side effect. It returns Never if nothing is pending.
 func (t *Table) Next() Instant {
 	if len(t.due) == 0 {
 		return Never

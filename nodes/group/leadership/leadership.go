@@ -56,7 +56,7 @@ type Leadership struct {
 	hasDue  bool
 	stamped engine.LogTime
 	ticking bool
-	// wakesAt is when watchDeadlines goes on by itself.
+	// wakesAt is when watchDeadlines continues by itself.
 	wakesAt expiry.Instant
 }
 

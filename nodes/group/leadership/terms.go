@@ -8,9 +8,9 @@ import (
 	"lockstep/nodes/group/expiry"
 )
 
-// lengthenAtOnce is how many sessions may have a pending Lengthen. The limit keeps this measure
+// maxPendingLengthens is how many sessions may have a pending Lengthen. The limit keeps this measure
 // against load from adding much load itself.
-const lengthenAtOnce = 1024
+const maxPendingLengthens = 1024
 
 // Terms returns the TTL and grace period to offer a client whose heartbeat has been acknowledged,
 // before the client learns the session's TTL from the log. The zero offer means that the client
@@ -34,7 +34,7 @@ func (t *Leadership) Terms(s *engine.SessionInfo) (offer expiry.Terms, sound boo
 	now := t.instant()
 	if longer, needed := t.load.Longer(has, asked, now); needed {
 		// Propose it only once until it takes effect: if that takes long, the load is high.
-		if !t.lengthening[s.ID] && len(t.lengthening) < lengthenAtOnce {
+		if !t.lengthening[s.ID] && len(t.lengthening) < maxPendingLengthens {
 			probe.Reached(probe.LeadershipLengthenedATTL)
 			t.lengthening[s.ID] = true
 			_ = t.SubmitOwn(&engine.Lengthen{Term: t.term, Session: s.ID, TTL: longer.TTL, Grace: longer.Grace}, lengthened{t, s.ID})

@@ -17,11 +17,11 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// lookEvery is how often the Tracker checks Raft's term and role without a notification. It needs
-// this after a failed BecomeLeader. calmLookEvery applies while a node leads: only a lost notification could matter then.
+// pollInterval is how often the Tracker checks Raft's term and role without a notification. It needs
+// this after a failed BecomeLeader. leaderPollInterval applies while a node leads: only a lost notification could matter then.
 const (
-	lookEvery     = 500 * time.Millisecond
-	calmLookEvery = 10 * time.Second
+	pollInterval       = 500 * time.Millisecond
+	leaderPollInterval = 10 * time.Second
 )
 
 // Raft is the part of Raft that a Tracker needs.
@@ -105,7 +105,7 @@ func (o *Tracker) Current() *Leadership {
 // called once.
 func (o *Tracker) Run(ctx context.Context, raft Raft) {
 	o.raft.Store(&raft)
-	ticker := o.clocks.Mono.NewTicker(lookEvery)
+	ticker := o.clocks.Mono.NewTicker(pollInterval)
 	defer ticker.Stop()
 	defer func() {
 		o.ended.Store(true)
@@ -114,11 +114,11 @@ func (o *Tracker) Run(ctx context.Context, raft Raft) {
 		}
 	}()
 	for {
-		o.look(raft)
+		o.poll(raft)
 		if leader, _ := raft.Leader(); o.Current() != nil || leader != "" && leader != o.node {
-			ticker.Reset(calmLookEvery)
+			ticker.Reset(leaderPollInterval)
 		} else {
-			ticker.Reset(lookEvery)
+			ticker.Reset(pollInterval)
 		}
 		select {
 		case <-ctx.Done():
@@ -130,7 +130,7 @@ func (o *Tracker) Run(ctx context.Context, raft Raft) {
 	}
 }
 
-func (o *Tracker) look(raft Raft) {
+func (o *Tracker) poll(raft Raft) {
 	if t := o.current.Load(); t != nil && !t.Valid() {
 		o.leave(t)
 	}

@@ -48,11 +48,11 @@ func (p *Proposer) linger(wanted int, took time.Duration) {
 	}
 	p.mu.Unlock()
 
-	most := min(took, p.cfg.Linger)
+	limit := min(took, p.cfg.Linger)
 	if wanted >= burst {
-		most *= burstFactor
+		limit *= burstFactor
 	}
-	timer := p.clock.NewTimer(most)
+	timer := p.clock.NewTimer(limit)
 	defer timer.Stop()
 	select {
 	case <-p.enough:

@@ -22,13 +22,13 @@ import (
 // Config limits the queue and the size of an entry.
 type Config struct {
 	// Queue is how many commands of one principal may wait for the next entry. All principals together may
-	// have twice as many there, and each of them as many as still find room.
+	// have twice as many there, divided as in share.Fits.
 	Queue int
 	// BatchCommands is the maximum number of commands in an entry, at most engine.MaxBatchCommands.
 	BatchCommands int
 	// BatchBytes is the size at which an entry takes no more commands.
 	BatchBytes int
-	// Linger is the longest time that the next entry waits, after an entry that lets several clients go on, for
+	// Linger is the longest time that the next entry waits, after an entry that lets several clients continue, for
 	// their next commands. For 32 or more, it may wait up to three times as long. 0 disables the wait.
 	Linger time.Duration
 }
@@ -56,7 +56,7 @@ type Raft interface {
 	Propose(data []byte, note ...byte) *raftwire.Proposal
 }
 
-// Caller is who sends a command.
+// Caller identifies the sender of a command.
 type Caller struct {
 	Principal string
 	// Relay is the node that relayed the command, or empty.
@@ -68,9 +68,9 @@ type Caller struct {
 	Exhausted bool
 }
 
-// patience is how long after an entry the next one follows if all its commands are of principals that have exhausted their
+// exhaustedDelay is how long after an entry the next one follows if all its commands are of principals that have exhausted their
 // quotas. An earlier entry could not make them faster. It would cost each node a sync, and others would wait behind it.
-const patience = 20 * time.Millisecond
+const exhaustedDelay = 20 * time.Millisecond
 
 // Tracker is the leadership that a Proposer belongs to.
 type Tracker interface {
@@ -125,14 +125,14 @@ type Proposer struct {
 	// waiting counts the commands in queue by principal.
 	waiting map[string]int
 	closed  bool
-	urgent  bool          // the queue need not wait for patience
+	urgent  bool          // the queue need not wait for exhaustedDelay
 	last    time.Time     // when the previous entry was closed; only run uses it
 	early   int           // queue length before the clients of the last entry had their answers
 	wanted  int           // queue length that linger waits for; 0 if it does not wait
 	enough  chan struct{} // holds one signal: the queue has reached wanted
-	arrived chan struct{} // holds one signal: the queue has got its first command, or has become urgent
+	arrived chan struct{} // holds one signal: the queue has received its first command, or has become urgent
 	ended   chan struct{}
-	encoded []byte // room for an entry, which is then copied once instead of growing in steps; only run uses it
+	encoded []byte // buffer for an entry, which is then copied once instead of growing in steps; only run uses it
 	stats   Stats
 	clock   clockwork.Clock
 	tracing *tracing.Recorder
@@ -166,7 +166,7 @@ func (p *Proposer) SubmitOwn(command engine.Command, done Completion) error {
 	return p.submit(pending{asker: context.Background(), command: command, done: done}, math.MaxInt32)
 }
 
-func (p *Proposer) submit(w pending, most int64) error {
+func (p *Proposer) submit(w pending, limit int64) error {
 	w.arrived = p.tracing.Now()
 	p.mu.Lock()
 	if p.closed {
@@ -174,7 +174,7 @@ func (p *Proposer) submit(w pending, most int64) error {
 		return ErrOver
 	}
 	if !share.FitsOperator(int64(p.waiting[w.Principal]), 1, int64(len(p.queue)),
-		most, func() bool { return p.tracker.Operator(w.Principal) }) {
+		limit, func() bool { return p.tracker.Operator(w.Principal) }) {
 		p.mu.Unlock()
 		probe.Reached(probe.ProposeQueueFull)
 		return ErrFull
@@ -248,7 +248,7 @@ func (p *Proposer) run() {
 				wanted = p.worthwhile(awaited(flying.batch, response.(*replica.Applied), took))
 				p.settle(flying, index)
 			}
-			p.tell(flying, response, err)
+			p.complete(flying, response, err)
 			if err == nil {
 				p.linger(wanted, took)
 				if batch := p.grab(); batch != nil {
@@ -283,7 +283,7 @@ func (p *Proposer) await() bool {
 	p.mu.Unlock()
 	var due <-chan time.Time
 	if queued {
-		timer := p.clock.NewTimer(patience - p.clock.Since(p.last))
+		timer := p.clock.NewTimer(exhaustedDelay - p.clock.Since(p.last))
 		defer timer.Stop()
 		due = timer.Chan()
 	}
@@ -322,7 +322,7 @@ func (p *Proposer) grab() []pending {
 }
 
 // cut removes up to one entry's worth of commands from the queue. It returns nil if the queue is
-// empty, or waits for patience.
+// empty, or waits for exhaustedDelay.
 func (p *Proposer) cut() []pending {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -332,13 +332,15 @@ func (p *Proposer) cut() []pending {
 	n := fitting(p.queue, p.cfg.BatchCommands)
 	if n == len(p.queue) {
 		batch := p.queue
-		p.queue, p.spare, p.urgent = p.spare[:0], nil, false
+		p.queue = p.spare[:0]
+		p.spare = nil
+		p.urgent = false
 		clear(p.waiting)
 		return batch
 	}
 	probe.Reached(probe.ProposeMoreThanAnEntryTakes)
 	if len(p.waiting) > 1 {
-		p.queue, n = takingTurns(p.queue, p.cfg.BatchCommands, len(p.waiting))
+		p.queue, n = roundRobin(p.queue, p.cfg.BatchCommands, len(p.waiting))
 	}
 	batch := append([]pending(nil), p.queue[:n]...)
 	for i := range batch {
@@ -351,8 +353,8 @@ func (p *Proposer) cut() []pending {
 	return batch
 }
 
-// giveBack returns commands that did not fit into an entry to the head of the queue.
-func (p *Proposer) giveBack(batch []pending) {
+// requeue returns commands that did not fit into an entry to the head of the queue.
+func (p *Proposer) requeue(batch []pending) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.queue, p.urgent = append(append([]pending(nil), batch...), p.queue...), true
@@ -386,7 +388,7 @@ func (p *Proposer) propose(batch []pending, buffer *[]engine.Command) *entry {
 	}
 	data := replica.AppendEntry(p.encoded[:0], p.term, engine.Batch{Time: p.tracker.Now(), Commands: commands})
 	if fit := p.short(data, len(batch)); fit < len(batch) {
-		p.giveBack(batch[fit:])
+		p.requeue(batch[fit:])
 		batch, commands = batch[:fit], commands[:fit]
 		data = replica.AppendEntry(data[:0], p.term, engine.Batch{Time: p.tracker.Now(), Commands: commands})
 	}
@@ -438,8 +440,8 @@ func (p *Proposer) settle(e *entry, index uint64) {
 	p.mu.Unlock()
 }
 
-// tell reports the results to the entry's commands.
-func (p *Proposer) tell(e *entry, response any, err error) {
+// complete reports the results to the entry's commands.
+func (p *Proposer) complete(e *entry, response any, err error) {
 	switch {
 	case err == nil:
 		applied := response.(*replica.Applied)

@@ -14,8 +14,8 @@ const keyAgreed = "lockstep.agreed"
 
 // changes remembers what hashicorp/raft knows about the members and does not tell.
 type changes struct {
-	// index is that of the latest entry that changes the members, or 0 if the newest snapshot has the change.
-	// agreed is that of the last one that this node has seen committed.
+	// index identifies the latest entry that changes the members, or 0 if the newest snapshot has the change.
+	// agreed identifies the last one that this node has seen committed.
 	index, agreed atomic.Uint64
 	// before has the members before the latest change. They are committed, because a leader makes one change
 	// at a time.

@@ -59,7 +59,9 @@ func decodeReply(frame []byte, response any) (term uint64, err error) {
 		want(msgAppendReply)
 		r.Term, r.LastLog = c.uint(), c.uint()
 		flags := c.flags(flagSuccess | flagNoRetryBackoff)
-		term, r.Success, r.NoRetryBackoff = r.Term, flags&flagSuccess != 0, flags&flagNoRetryBackoff != 0
+		term = r.Term
+		r.Success = flags&flagSuccess != 0
+		r.NoRetryBackoff = flags&flagNoRetryBackoff != 0
 	case *raft.RequestVoteResponse:
 		want(msgVoteReply)
 		term = c.uint()

@@ -37,7 +37,10 @@ func encodeAppend(dst []byte, a *raft.AppendEntriesRequest) []byte {
 func decodeAppend(frame, node []byte) (*raft.AppendEntriesRequest, error) {
 	c := cursor{rest: frame}
 	a := &raft.AppendEntriesRequest{RPCHeader: header(node)}
-	a.Term, a.PrevLogEntry, a.PrevLogTerm, a.LeaderCommitIndex = c.uint(), c.uint(), c.uint(), c.uint()
+	a.Term = c.uint()
+	a.PrevLogEntry = c.uint()
+	a.PrevLogTerm = c.uint()
+	a.LeaderCommitIndex = c.uint()
 	count := c.uint()
 	switch {
 	case c.err != nil:
@@ -69,7 +72,10 @@ func decodeEntries(c *cursor, a *raft.AppendEntriesRequest, count int) {
 	for i := range entries {
 		e := &entries[i]
 		e.Index = a.PrevLogEntry + uint64(i) + 1
-		e.Term, e.Type, e.Data, e.Extensions = c.uint(), raft.LogType(c.byte()), c.bytes(), c.bytes()
+		e.Term = c.uint()
+		e.Type = raft.LogType(c.byte())
+		e.Data = c.bytes()
+		e.Extensions = c.bytes()
 		if c.err != nil {
 			return
 		}
@@ -102,7 +108,9 @@ func encodeVote(dst []byte, r *raft.RequestVoteRequest) []byte {
 func decodeVote(frame, node []byte) (*raft.RequestVoteRequest, error) {
 	c := cursor{rest: frame}
 	r := &raft.RequestVoteRequest{RPCHeader: header(node)}
-	r.Term, r.LastLogIndex, r.LastLogTerm = c.uint(), c.uint(), c.uint()
+	r.Term = c.uint()
+	r.LastLogIndex = c.uint()
+	r.LastLogTerm = c.uint()
 	r.LeadershipTransfer = c.flags(flagTransfer) != 0
 	return r, c.end()
 }
@@ -114,7 +122,9 @@ func encodePreVote(dst []byte, r *raft.RequestPreVoteRequest) []byte {
 func decodePreVote(frame, node []byte) (*raft.RequestPreVoteRequest, error) {
 	c := cursor{rest: frame}
 	r := &raft.RequestPreVoteRequest{RPCHeader: header(node)}
-	r.Term, r.LastLogIndex, r.LastLogTerm = c.uint(), c.uint(), c.uint()
+	r.Term = c.uint()
+	r.LastLogIndex = c.uint()
+	r.LastLogTerm = c.uint()
 	return r, c.end()
 }
 
@@ -137,7 +147,10 @@ func decodeInstall(frame, node []byte) (*raft.InstallSnapshotRequest, error) {
 	c := cursor{rest: frame}
 	r := &raft.InstallSnapshotRequest{RPCHeader: header(node)}
 	version := c.uint()
-	r.Term, r.LastLogIndex, r.LastLogTerm, r.ConfigurationIndex = c.uint(), c.uint(), c.uint(), c.uint()
+	r.Term = c.uint()
+	r.LastLogIndex = c.uint()
+	r.LastLogTerm = c.uint()
+	r.ConfigurationIndex = c.uint()
 	size := c.uint()
 	r.Configuration = bytes.Clone(c.bytes())
 	r.SnapshotVersion, r.Size = raft.SnapshotVersion(version), int64(size)

@@ -8,7 +8,7 @@ import (
 	"lockstep/internal/probe"
 )
 
-// earlyWrite is a write of the leader's own entries that goes on after StoreLogs has returned. Raft sends the entries to
+// earlyWrite is a write of the leader's own entries that continues after StoreLogs has returned. Raft sends the entries to
 // the followers meanwhile. DESIGN.md has the rules E1 to E6, and tla/EarlyWrite.tla specifies them.
 type earlyWrite struct {
 	entries     []*raft.Log
@@ -85,7 +85,8 @@ func (s *logStore) syncBeforeFollowing() {
 // await returns if the write succeeds. Where Halt ends only the goroutine that calls it, as in the simulator, a failed
 // write must also end the goroutines that wait for it.
 func (s *logStore) await(w *earlyWrite) {
-	if <-w.ended; !w.durable {
+	<-w.ended
+	if !w.durable {
 		s.guard.failed("log store: writing entries %d to %d has failed", w.first, w.last)
 	}
 }

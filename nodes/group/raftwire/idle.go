@@ -12,14 +12,14 @@ import (
 // maxIdleTime is how long a pipeline sends nothing. Only a request finds out that the follower has reset the stream.
 const maxIdleTime = 10 * time.Second
 
-// notifier wakes those who wait while nothing happens.
+// notifier wakes all goroutines that wait for a change.
 type notifier struct {
 	mu sync.Mutex
 	// awaited is nil while nobody waits, so that a busy node allocates nothing here.
 	awaited chan struct{}
 }
 
-// next returns a channel that the next call of tell closes.
+// next returns a channel that the next call of notify closes.
 func (n *notifier) next() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -39,7 +39,7 @@ func (n *notifier) notify() {
 }
 
 // Changed returns a channel that is closed when this node next stores entries or installs a snapshot, or when Leading or Leader change.
-// Raft acts on the entries a moment later. A follower in a later term is news, too.
+// Raft acts on the entries a moment later. The channel is also closed when a follower reports a later term.
 func (r *Raft) Changed() <-chan struct{} { return r.log.changed.next() }
 
 // Pulse returns a channel that receives a value after each heartbeat of a leader, and after each change of Leading or Leader. Unread
@@ -51,10 +51,10 @@ func onlyCommits(r *raft.AppendEntriesRequest) bool {
 	return len(r.Entries) == 0 && r.PrevLogEntry > 0 && r.LeaderCommitIndex == r.PrevLogEntry
 }
 
-// answered notes whether the follower knows everything, so that the pipeline may rest.
+// answered notes whether the follower knows everything, so that the pipeline may idle.
 //
-// During a rest, only heartbeats renew the leader's lease. Raft sends each up to a fifth of HeartbeatTimeout after the response to
-// the last one. A pipeline does not rest unless enough of them fit into the lease.
+// While it idles, only heartbeats renew the leader's lease. Raft sends each up to a fifth of HeartbeatTimeout after the response to
+// the last one. A pipeline does not idle unless enough of them fit into the lease.
 func (p *pipeline) answered(f *appendFuture) {
 	cfg := &p.t.cfg
 	if f.response.Success && onlyCommits(f.request) && cfg.HeartbeatTimeout/5+p.t.clock.Since(f.start) <= cfg.LeaderLease/beatsPerLease {
@@ -64,7 +64,7 @@ func (p *pipeline) answered(f *appendFuture) {
 
 // waitWhileIdle blocks while the follower needs no request. It reports whether it did so: the request is then outdated.
 //
-// Raft repeats its commit index after each CommitTimeout, also if the index has not moved. A longer CommitTimeout would
+// Raft repeats its commit index after each CommitTimeout, even if the index has not moved. A longer CommitTimeout would
 // delay commits on followers, and Raft's retries. Holding Raft's goroutine here stops the timer only while it is useless.
 func (p *pipeline) waitWhileIdle(request *raft.AppendEntriesRequest) bool {
 	if !onlyCommits(request) || p.known.Swap(0) != request.PrevLogEntry {
@@ -79,7 +79,7 @@ func (p *pipeline) waitWhileIdle(request *raft.AppendEntriesRequest) bool {
 		return false
 	}
 	if running := log.changes.running.Load(); running != nil && running.State() != raft.Leader {
-		return false // its heartbeats would go on during the rest
+		return false // its heartbeats would continue while it idles
 	}
 	probe.Reached(probe.RaftPipelineRested)
 	timer := p.t.clock.NewTimer(maxIdleTime)

@@ -16,7 +16,7 @@ const (
 	maxConfiguration = 1 << 20
 	// maxFailure is the maximum length of an error text that is sent to another node.
 	maxFailure = 512
-	// maxIdleStreams is the maximum number of idle streams per node and lane.
+	// maxIdleStreams is the maximum number of idle streams per node and class.
 	maxIdleStreams = 2
 	// pipelineDepth is the maximum number of unanswered appends to one node.
 	pipelineDepth = 64

@@ -10,7 +10,7 @@ import (
 
 // The functions in this file read and write the stores of a node that is not running.
 
-// Start is the state with which a node begins that does not begin with an empty log.
+// Start is the initial state of a node that starts from a snapshot instead of an empty log.
 type Start struct {
 	// Index and Term belong to the last entry that Image contains. The log continues after it.
 	Index, Term uint64

@@ -50,13 +50,13 @@ type pipeline struct {
 	life   context.Context
 	end    context.CancelCauseFunc
 	frame  []byte
-	// known is a commit index that the follower has confirmed, or 0; see rest.
+	// known is a commit index that the follower has confirmed, or 0; see waitWhileIdle.
 	known atomic.Uint64
 }
 
 var errPipelineClosed = errors.New("raftwire: pipeline closed")
 
-// AppendEntries sends a request. It blocks while pipelineDepth requests are unanswered, and while the pipeline rests.
+// AppendEntries sends a request. It blocks while pipelineDepth requests are unanswered, and while the pipeline idles.
 //
 // It does not return errors of the stream: Raft learns of a failed request from Consumer. On an
 // error from AppendEntries, Raft would log the member without taking the member's lock

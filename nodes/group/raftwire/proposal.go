@@ -89,7 +89,10 @@ func proposalError(err error) error {
 
 func (p *Proposal) settle(response any, index, term uint64, err error) {
 	p.once.Do(func() {
-		p.response, p.index, p.term, p.err = response, index, term, err
+		p.response = response
+		p.index = index
+		p.term = term
+		p.err = err
 		close(p.done)
 	})
 }

@@ -74,8 +74,8 @@ func openStable(inner raft.StableStore, g *guard) (*stableStore, error) {
 	return s, nil
 }
 
-// load returns a value of at least least bytes, or nil if the key is missing.
-func (s *stableStore) load(key string, least int) ([]byte, error) {
+// load returns a value of at least minBytes bytes, or nil if the key is missing.
+func (s *stableStore) load(key string, minBytes int) ([]byte, error) {
 	sealed, err := s.inner.Get([]byte(key))
 	// Some stores return an error for a missing key, others an empty value.
 	if (err != nil && err.Error() == "not found") || (err == nil && len(sealed) == 0) {
@@ -88,7 +88,7 @@ func (s *stableStore) load(key string, least int) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("raftwire: stable store: %s is %w", key, err)
 	}
-	if len(data) < least {
+	if len(data) < minBytes {
 		return nil, fmt.Errorf("raftwire: stable store: %s is %w: too short (%d bytes)", key, errSeal, len(data))
 	}
 	return data, nil

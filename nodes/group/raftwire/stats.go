@@ -24,7 +24,7 @@ type Stats struct {
 
 // Stats returns the node's counters and positions. It reads the log's bounds from the store.
 func (r *Raft) Stats() Stats {
-	first, _ := r.log.inner.FirstIndex() // the store may be closed already, which is no reason to halt
+	first, _ := r.log.inner.FirstIndex() // the store may be closed already, which is not a reason to halt
 	return Stats{
 		State:           stateOf(r.raft.State()),
 		Term:            r.Term(),

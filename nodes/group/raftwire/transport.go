@@ -40,7 +40,7 @@ type Transport struct {
 	dispatcher   *dispatcher
 	pool         pool
 	heartbeats   heartbeatSchedule
-	// transferring counts the running calls of Raft.Transfer. No pipeline begins to rest during one.
+	// transferring counts the running calls of Raft.Transfer. No pipeline begins to idle during one.
 	transferring atomic.Int64
 	// life is canceled by Close.
 	life context.Context
@@ -88,7 +88,7 @@ func (t *Transport) AppendEntries(
 		t.awaitBeat(string(id))
 		err := t.pool.call(call{string(id), classHeartbeat, t.cfg.CallTimeout}, encode, response)
 		if err == nil && response.Term > request.Term {
-			t.dispatcher.log.changed.notify() // Raft learns of a later term only from an append, so the rest must end
+			t.dispatcher.log.changed.notify() // Raft learns of a later term only from an append, so the pipeline must wake
 		}
 		return err
 	}

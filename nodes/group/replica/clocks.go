@@ -19,11 +19,11 @@ type ClockMark struct {
 const (
 	// maxMarks bounds how many changes are known. Before the first, times are too late.
 	maxMarks = 32
-	// sameClock is the change that counts as none.
+	// sameClock is the largest difference that is ignored.
 	sameClock = time.Second
 )
 
-// Note takes the times of an entry. Those of earlier versions have no time of day.
+// Note records the times of an entry. Entries have no time of day unless raftwire.Config.WallTime is set.
 func (c *Clocks) Note(log engine.LogTime, at time.Time) {
 	if at.IsZero() || len(c.marks) > 0 && c.At(log).Sub(at).Abs() < sameClock {
 		return

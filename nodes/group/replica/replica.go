@@ -171,7 +171,7 @@ func (r *Replica) Restore(index, term uint64, src io.Reader) error {
 	return nil
 }
 
-// Clocks returns what is known about the time of day.
+// Clocks returns the mapping from log time to wall time.
 func (r *Replica) Clocks() Clocks {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -42,12 +42,12 @@ type Hub struct {
 	// watches counts the watches of each principal.
 	watches map[string]int
 
-	// A stream has a turn while it works, and none while it waits or writes. So the node's other work waits for few of
-	// them.
-	turns *share.FairSemaphore
-	// scratches has one for each turn.
+	// A stream holds a slot of workers for one slice of work, never while it waits or writes. So few streams compete
+	// with requests for CPUs.
+	workers *share.FairSemaphore
+	// scratches holds one buffer for each slot of workers.
 	scratches chan *scratch
-	pace      *pace
+	limiter   *workLimiter
 }
 
 // Stats holds a Hub's counters.
@@ -64,7 +64,7 @@ type Stats struct {
 
 var _ replica.Sink = (*Hub)(nil)
 
-// chunkEvents is for how many events the ring allocates at once.
+// chunkEvents is how many events the ring allocates at once.
 const chunkEvents = 64
 
 // New returns a Hub for a replica that has applied nothing yet. The caller must subscribe it before
@@ -76,7 +76,7 @@ func New(cfg Config) (*Hub, error) {
 	turns := max(1, runtime.GOMAXPROCS(0)/2)
 	h := &Hub{
 		cfg: cfg, ring: make([]*[chunkEvents]engine.Event, min(cfg.Events, cfg.Bytes/eventBytes)/chunkEvents+1),
-		watches: make(map[string]int), turns: share.NewFairSemaphore(turns), scratches: make(chan *scratch, turns), pace: newPace(),
+		watches: make(map[string]int), workers: share.NewFairSemaphore(turns), scratches: make(chan *scratch, turns), limiter: newWorkLimiter(),
 	}
 	for range turns {
 		h.scratches <- &scratch{events: make([]engine.Event, 0, readEvents)}

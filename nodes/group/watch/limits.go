@@ -13,9 +13,9 @@ const (
 	valueRecord = 64
 	// readEvents is how many events are copied from the history at once.
 	readEvents = 512
-	// givenPerTurn is how many times a stream gives an event to a watch before it writes. This keeps a turn below a
+	// maxDeliveries is how many times a stream gives an event to a watch before it writes. This keeps a slice of work below a
 	// millisecond, however many watches see the same events.
-	givenPerTurn = 8192
+	maxDeliveries = 8192
 	// commands is how many start and stop requests of one stream may be queued. When the queue is
 	// full, the node stops reading from the stream.
 	commands = 16

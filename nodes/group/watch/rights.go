@@ -9,9 +9,9 @@ import (
 	"lockstep/engine/rights"
 )
 
-// heed looks up the watcher's rights if the access control list has changed, and ends the watches that
+// refreshRights looks up the watcher's rights if the access control list has changed, and ends the watches that
 // can show nothing any more. Every change of the list is an event, so it takes effect at once.
-func (p *pump) heed() {
+func (p *pump) refreshRights() {
 	list := p.deps.ACL()
 	if list == p.acl {
 		return

@@ -38,7 +38,7 @@ type Deps struct {
 	Clock     clockwork.Clock
 	// Node is the name of this node.
 	Node string
-	// Principal is that of the watcher.
+	// Principal is the watcher's principal.
 	Principal string
 	// ACL returns the access control list that this node has applied: the same pointer until it
 	// changes, and nil if none was ever set.
@@ -106,14 +106,14 @@ type pump struct {
 	// touched holds the watches with unsent events.
 	touched []*watch
 	out     []byte
-	// scratch is nil between turns.
+	// scratch is nil between slices of work.
 	scratch *scratch
 	// of holds the rights of the watcher according to acl.
 	of  *rights.Of
 	acl *rights.List
 	// broken is the error that kept a frame from being written to the stream.
 	broken error
-	// load counts the work for the principal. began is when the present turn began, and work what the stream has taken
+	// load counts the work for the principal. began is when the current slice began, and work what the stream has taken
 	// since then.
 	load  *workload
 	began time.Time
@@ -148,7 +148,7 @@ type watch struct {
 func newPump(h *Hub, deps Deps, dst Stream) *pump {
 	return &pump{
 		hub: h, deps: deps, dst: dst, watches: make(map[uint64]*watch),
-		under: make(map[string][]*watch), at: make(map[string][]*watch), load: h.pace.enter(deps.Principal),
+		under: make(map[string][]*watch), at: make(map[string][]*watch), load: h.limiter.enter(deps.Principal),
 	}
 }
 
@@ -156,10 +156,10 @@ func (p *pump) run(ctx context.Context, orders <-chan *lockstepv1.WatchRequest) 
 	defer func() { p.hub.leave(p.deps.Principal, len(p.watches)) }()
 	progress := p.deps.Clock.NewTicker(p.hub.cfg.Progress)
 	defer progress.Stop()
-	defer p.hub.pace.leave(p.load)
+	defer p.hub.limiter.leave(p.load)
 	p.closed = ctx.Done()
-	p.takeTurn()
-	defer p.endTurn()
+	p.beginSlice()
+	defer p.endSlice()
 	for p.advance() == nil {
 		p.next(orders, progress.Chan())
 		if p.finished {
@@ -176,12 +176,12 @@ func (p *pump) run(ctx context.Context, orders <-chan *lockstepv1.WatchRequest) 
 // next waits until there is something to do, and does it unless that is to advance.
 func (p *pump) next(orders <-chan *lockstepv1.WatchRequest, progress <-chan time.Time) {
 	more, do := p.more(), func() {}
-	p.endTurn()
+	p.endSlice()
 	select {
 	case request, open := <-orders:
 		p.finished = !open
 		if open {
-			do = func() { p.obey(request) }
+			do = func() { p.handleRequest(request) }
 		}
 	case <-more:
 	case <-progress:
@@ -189,7 +189,7 @@ func (p *pump) next(orders <-chan *lockstepv1.WatchRequest, progress <-chan time
 	case <-p.closed:
 		p.broken = errStopped
 	}
-	p.takeTurn()
+	p.beginSlice()
 	do()
 }
 
@@ -217,7 +217,7 @@ func (p *pump) advance() error {
 		return nil
 	}
 	if next, through, nothing := p.skip(); nothing {
-		p.heed()
+		p.refreshRights()
 		p.cursor, p.through = next, through
 		return p.flush()
 	}
@@ -226,9 +226,9 @@ func (p *pump) advance() error {
 		p.endAll(lockstepv1.WatchEnded_REASON_TOO_SLOW)
 		return p.flush()
 	}
-	p.heed() // after reading: the events may have followed a change of the rights
+	p.refreshRights() // after reading: the events may have followed a change of the rights
 	for i, given := 0, 0; i < len(events); i++ {
-		if given >= givenPerTurn {
+		if given >= maxDeliveries {
 			next, through = p.cursor+uint64(i), events[i-1].Position
 			break
 		}
@@ -289,8 +289,8 @@ func (p *pump) flush() error {
 	if p.broken != nil || len(p.out) == 0 {
 		return p.broken
 	}
-	p.endTurn()
-	defer p.takeTurn()
+	p.endSlice()
+	defer p.beginSlice()
 	p.work += time.Duration(len(p.out)) * byteWork
 	if err := p.dst.SetWriteDeadline(p.deps.Clock.Now().Add(p.hub.cfg.WriteTimeout)); err != nil {
 		return err
@@ -303,10 +303,10 @@ func (p *pump) flush() error {
 	return err
 }
 
-// takeTurn waits until the stream may work.
-func (p *pump) takeTurn() {
+// beginSlice waits until the stream may work.
+func (p *pump) beginSlice() {
 	p.load.working <- struct{}{}
-	if pause := p.hub.pace.spend(p.load, p.work+turnWork, p.deps.Clock.Now(), p.cursor); pause > 0 {
+	if pause := p.hub.limiter.spend(p.load, p.work+sliceWork, p.deps.Clock.Now(), p.cursor); pause > 0 {
 		timer := p.deps.Clock.NewTimer(pause)
 		select {
 		case <-timer.Chan():
@@ -315,15 +315,17 @@ func (p *pump) takeTurn() {
 			p.broken = errStopped
 		}
 	}
-	p.hub.turns.Acquire(p.deps.Principal)
-	p.work, p.scratch, p.began = 0, <-p.hub.scratches, p.deps.Clock.Now()
+	p.hub.workers.Acquire(p.deps.Principal)
+	p.work = 0
+	p.scratch = <-p.hub.scratches
+	p.began = p.deps.Clock.Now()
 }
 
-// endTurn is called before the stream waits or writes.
-func (p *pump) endTurn() {
-	p.work += min(p.deps.Clock.Since(p.began), longestTurn)
+// endSlice is called before the stream waits or writes.
+func (p *pump) endSlice() {
+	p.work += min(p.deps.Clock.Since(p.began), maxSliceWork)
 	p.hub.scratches <- p.scratch
 	p.scratch = nil
-	p.hub.turns.Release()
+	p.hub.workers.Release()
 	<-p.load.working
 }

@@ -17,8 +17,8 @@ import (
 	"lockstep/transport"
 )
 
-// obey handles a watcher's request.
-func (p *pump) obey(request *lockstepv1.WatchRequest) {
+// handleRequest handles a watcher's request.
+func (p *pump) handleRequest(request *lockstepv1.WatchRequest) {
 	defer func() {
 		if bug := recover(); bug != nil {
 			p.deps.Bug(bug)
@@ -36,7 +36,7 @@ func (p *pump) obey(request *lockstepv1.WatchRequest) {
 }
 
 func (p *pump) start(request *lockstepv1.StartWatch) {
-	p.heed()
+	p.refreshRights()
 	if why := p.check(request); why != "" {
 		p.end(request.GetWatch(), lockstepv1.WatchEnded_REASON_INVALID, why)
 		return
@@ -119,8 +119,8 @@ func (p *pump) mayList() bool {
 		return true
 	default:
 	}
-	p.endTurn()
-	defer p.takeTurn()
+	p.endSlice()
+	defer p.beginSlice()
 	select {
 	case p.load.listing <- struct{}{}:
 		return true
@@ -197,7 +197,7 @@ func (p *pump) join(w *watch) bool {
 			p.ended(w.id, lockstepv1.WatchEnded_REASON_TOO_SLOW, err.Error())
 			return false
 		}
-		p.heed()
+		p.refreshRights()
 		for i := range events {
 			if w.concerns(&events[i]) && visible(p.of, &events[i]) {
 				p.give(w, &events[i], nil)
@@ -268,7 +268,7 @@ func (p *pump) sendTouched(through engine.Position) {
 			if len(unsent) == 0 {
 				told = through
 			}
-			p.tell(w, events, told)
+			p.sendEvents(w, events, told)
 			if len(p.out) < writeBytes {
 				continue
 			}
@@ -287,8 +287,8 @@ func (p *pump) sendTouched(through engine.Position) {
 	p.touched = p.touched[:0]
 }
 
-// tell sends events to a watch. Watches that get the same events share the encoding.
-func (p *pump) tell(w *watch, events []*lockstepv1.Event, through engine.Position) {
+// sendEvents sends events to a watch. Watches that get the same events share the encoding.
+func (p *pump) sendEvents(w *watch, events []*lockstepv1.Event, through engine.Position) {
 	w.told = through
 	s := p.scratch
 	if s.said == nil || wire.FromPosition(s.said.GetThrough()) != through || !slices.Equal(s.said.GetEvents(), events) {
@@ -311,7 +311,7 @@ func (p *pump) tell(w *watch, events []*lockstepv1.Event, through engine.Positio
 func (p *pump) reportProgress() {
 	for _, id := range p.ids() {
 		if w := p.watches[id]; w.told.Compare(p.through) < 0 {
-			p.tell(w, nil, p.through)
+			p.sendEvents(w, nil, p.through)
 		}
 	}
 }

@@ -21,7 +21,7 @@ type Agenda[T any] struct {
 	timer clockwork.Timer
 }
 
-// entry is one scheduled event. turn orders events that are due at the same time.
+// entry is one scheduled event. sequence orders events that are due at the same time.
 type entry[T any] struct {
 	due      time.Duration
 	sequence uint64

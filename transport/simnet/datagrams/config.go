@@ -32,16 +32,16 @@ func DefaultConfig() Config {
 // Validate returns an error that names the first field that is out of range.
 func (c Config) Validate() error {
 	for _, field := range []struct {
-		name         string
-		value, least int64
+		name           string
+		value, minimum int64
 	}{
 		{"Latency", int64(c.Latency), 0},
 		{"MTU", int64(c.MTU), MinMTU},
 		{"Queue", int64(c.Queue), int64(c.MTU)},
 		{"SocketBuffer", int64(c.SocketBuffer), int64(c.MTU)},
 	} {
-		if field.value < field.least {
-			return fmt.Errorf("datagrams: %s is %d, must be at least %d", field.name, field.value, field.least)
+		if field.value < field.minimum {
+			return fmt.Errorf("datagrams: %s is %d, must be at least %d", field.name, field.value, field.minimum)
 		}
 	}
 	return nil

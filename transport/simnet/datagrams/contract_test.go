@@ -66,7 +66,7 @@ func newContractWorld(t *testing.T, settings transporttest.Settings, q simnet.Qu
 		net.SetLink(link[0], link[1], q)
 	}
 	return transporttest.Fixture{
-		Server: serverNet, Client: clientNet, Stranger: strangerNet,
+		Server: serverNet, Client: clientNet, Untrusted: strangerNet,
 		ServerAddress: server.Address(0), StrangerAddress: "stranger:0",
 		Nowhere: server.Address(9999), BadAddress: "elsewhere",
 		Clock:  clockwork.NewRealClock(),

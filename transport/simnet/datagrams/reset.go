@@ -11,7 +11,7 @@ import (
 const (
 	// idLength is the length of quic-go's connection IDs. A test fails if it changes.
 	idLength = 4
-	// maxFlows is the maximum number of connections that a link remembers. lately is for how long
+	// maxFlows is the maximum number of connections that a link remembers. flowTimeout is how long
 	// it remembers them, which is longer than an idle timeout.
 	maxFlows    = 256
 	flowTimeout = 10 * time.Second

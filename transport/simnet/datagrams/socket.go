@@ -129,7 +129,9 @@ func (s *socket) Close() error {
 }
 
 func (s *socket) shut() {
-	s.closed, s.arrived, s.spare = true, nil, nil
+	s.closed = true
+	s.arrived = nil
+	s.spare = nil
 	delete(s.host.sockets, s.port)
 	if s.alarm != nil {
 		s.alarm.Stop()

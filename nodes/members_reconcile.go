@@ -10,56 +10,56 @@ import (
 // This file holds the steps that a leader takes by itself, after an operator has requested a change in members.go.
 
 const (
-	// lookAtDisks is how often a leader looks for members whose disk or vote has to be entered in
-	// the configuration. rememberEvery is how often a node saves what it remembers about other
+	// diskCheckInterval is how often a leader looks for members whose disk or vote has to be entered in
+	// the configuration. identitySaveInterval is how often a node saves what it remembers about other
 	// nodes' disks.
-	lookAtDisks   = 250 * time.Millisecond
-	rememberEvery = 10 * time.Second
-	// changeWithin bounds one configuration change.
-	changeWithin = 5 * time.Second
+	diskCheckInterval    = 250 * time.Millisecond
+	identitySaveInterval = 10 * time.Second
+	// changeTimeout bounds one configuration change.
+	changeTimeout = 5 * time.Second
 )
 
 // keepMembers updates the configuration while this node leads. It enters the disks of members, and
 // gives a vote to joining members that have caught up. It also raises the cluster version, and lets every node save its identity.
 func (n *Node) keepMembers(ctx context.Context, raft *raftwire.Raft) {
-	pace := pace{node: n, raft: raft, every: lookAtDisks}
+	pace := poller{node: n, raft: raft, interval: diskCheckInterval}
 	saved := n.deps.Clocks.Mono.Now()
 	var committed uint64
 	versions := versionMonitor{node: n}
 	for pace.wait(ctx) {
 		n.identity.Load().Proceed()
 		if raft.Leading() {
-			n.settleMembers(raft, committed)
+			n.reconcileMembers(raft, committed)
 			versions.check()
 		}
 		committed = raft.CommitIndex()
 		now := n.deps.Clocks.Mono.Now()
 		pace.spent = now.Sub(saved)
-		if pace.spent >= rememberEvery {
+		if pace.spent >= identitySaveInterval {
 			n.identity.Load().Save()
 			saved, pace.spent = now, 0
 		}
 	}
 }
 
-// settleMembers makes one configuration change, if one is due.
-func (n *Node) settleMembers(raft *raftwire.Raft, committed uint64) {
+// reconcileMembers makes one configuration change, if one is due.
+func (n *Node) reconcileMembers(raft *raftwire.Raft, committed uint64) {
 	n.changing <- struct{}{}
 	defer func() { <-n.changing }()
 	if m, _ := memberOf(raft, n.cfg.Node); !m.Voter && raft.Agreed() {
 		// Another leader committed this while the node was already standing for election (rule U14). Raft
 		// steps down only for changes that are committed later.
-		handing, cancel := n.timeout(changeWithin)
+		handing, cancel := n.timeout(changeTimeout)
 		defer cancel()
 		n.deps.Logger.Warn("this node leads without a vote and hands over", "result", n.handOver(handing, raft, ""))
 		return
 	}
 	for _, m := range raft.Members() {
-		what, change := n.due(raft, m, committed)
+		what, change := n.nextStep(raft, m, committed)
 		if change == nil {
 			continue
 		}
-		changing, cancel := n.timeout(changeWithin)
+		changing, cancel := n.timeout(changeTimeout)
 		defer cancel()
 		if err := change(changing); err != nil {
 			n.deps.Logger.Info("cannot change a member; retrying", "peer", m.Node, "change", what, "error", err)
@@ -70,12 +70,12 @@ func (n *Node) settleMembers(raft *raftwire.Raft, committed uint64) {
 	}
 }
 
-// due returns the next step of the change that m is part of, or nil. A member has caught up when it
-// has stored every entry up to committed, the commit index at the previous look.
+// nextStep returns the next step of the change that m is part of, or nil. A member has caught up when it
+// has stored every entry up to committed, the commit index at the previous check.
 //
 // A member that takes the place of a working voter gets its vote first. If the other voter is lost,
 // that one is removed first. In this order, the cluster never tolerates fewer losses than before.
-func (n *Node) due(raft *raftwire.Raft, m raftwire.Server, committed uint64) (what string, change func(context.Context) error) {
+func (n *Node) nextStep(raft *raftwire.Raft, m raftwire.Server, committed uint64) (what string, change func(context.Context) error) {
 	keeper := n.identity.Load()
 	disk := keeper.Disk(m.Node)
 	put := func(ctx context.Context) error { return raft.Put(ctx, m) }

@@ -11,17 +11,17 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// settle makes durable what the previous process wrote to the log but may not have synced.
+// resync makes durable what the previous process wrote to the log but may not have synced.
 //
 // A process that is killed between a write and its sync leaves entries that the next process reads.
 // Raft would acknowledge them, since it only checks that they are in the log, and a power failure
 // would then lose them. A later sync does not help if an earlier one failed, because Linux marks
-// the bytes as clean after the failure and does not write them again. settle therefore writes them
+// the bytes as clean after the failure and does not write them again. resync therefore writes them
 // once more.
 //
 // Only the last segment can contain such bytes, because a segment is recorded as full only after it
 // was synced. If raft-wal created a file and was killed, the file's name may not be durable either.
-func settle(meta types.MetaStore, files Files, logs string) error {
+func resync(meta types.MetaStore, files Files, logs string) error {
 	state, err := meta.Load(logs)
 	if err != nil {
 		return err
@@ -47,8 +47,8 @@ func rewrite(files Files, dir, name string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	piece := make([]byte, settlePiece)
-	for at := int64(0); ; at += settlePiece {
+	piece := make([]byte, resyncChunk)
+	for at := int64(0); ; at += resyncChunk {
 		n, err := f.ReadAt(piece, at)
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err

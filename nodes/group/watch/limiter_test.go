@@ -8,7 +8,7 @@ import (
 )
 
 // work lets a principal's watches work without a break for a while, and returns how much they have done.
-func (p *pace) work(w *workload, from time.Time, span time.Duration) (done time.Duration) {
+func (p *workLimiter) work(w *workload, from time.Time, span time.Duration) (done time.Duration) {
 	const step = time.Millisecond
 	for now := from; now.Before(from.Add(span)); done += step {
 		now = now.Add(step + p.spend(w, step, now, 1))
@@ -17,35 +17,35 @@ func (p *pace) work(w *workload, from time.Time, span time.Duration) (done time.
 }
 
 func TestWatchesPayForTheirWork(t *testing.T) {
-	p, start := newPace(), time.Unix(1000, 0)
+	p, start := newWorkLimiter(), time.Unix(1000, 0)
 	greedy, modest := p.enter("greedy"), p.enter("modest")
 	assert.Same(t, greedy, p.enter("greedy"))
-	assert.InDelta(t, shareOfWork*60, p.work(greedy, start, time.Minute).Seconds(), 2*workAtOnce.Seconds())
+	assert.InDelta(t, shareOfWork*60, p.work(greedy, start, time.Minute).Seconds(), 2*workBurst.Seconds())
 	assert.Positive(t, p.spend(greedy, 10*time.Millisecond, start.Add(time.Minute), 1))
 	assert.Zero(t, p.spend(modest, 10*time.Millisecond, start.Add(time.Minute), 1), "others do not pay for it")
-	assert.InDelta(t, shareOfWork*60*2/3, p.work(modest, start.Add(time.Minute), time.Minute).Seconds(), 2*workAtOnce.Seconds(),
+	assert.InDelta(t, shareOfWork*60*2/3, p.work(modest, start.Add(time.Minute), time.Minute).Seconds(), 2*workBurst.Seconds(),
 		"two have a third each")
 	assert.Zero(t, p.spend(greedy, 10*time.Millisecond, start.Add(2*time.Minute), 1), "it was idle")
 }
 
 // Whoever reads every event once is never too slow, however many there are.
 func TestEachEventIsFreeOnce(t *testing.T) {
-	p, now := newPace(), time.Unix(1000, 0)
+	p, now := newWorkLimiter(), time.Unix(1000, 0)
 	const portion = 1000
 	auditor := p.enter("auditor")
 	for event := uint64(portion); event < 10_000_000; event += portion {
 		assert.Zero(t, p.spend(auditor, portion*eventWork, now, event))
 	}
-	assert.Positive(t, p.spend(auditor, workAtOnce+time.Millisecond, now, 0), "another of its streams examines them again")
+	assert.Positive(t, p.spend(auditor, workBurst+time.Millisecond, now, 0), "another of its streams examines them again")
 }
 
 func TestPrincipalsWithoutStreamsAreForgotten(t *testing.T) {
-	p := newPace()
+	p := newWorkLimiter()
 	stays := p.enter("stays")
-	for i := range 3 * manyPaced {
+	for i := range 3 * pruneThreshold {
 		p.leave(p.enter(string(rune(i))))
 	}
-	assert.LessOrEqual(t, len(p.of), manyPaced)
+	assert.LessOrEqual(t, len(p.of), pruneThreshold)
 	assert.Same(t, stays, p.enter("stays"))
 }
 

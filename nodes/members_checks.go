@@ -26,10 +26,10 @@ func noMember(r *raftwire.Raft, node string) error {
 	return fmt.Errorf("%w: %s; the members are %s", ErrNoMember, node, strings.Join(namesOf(r.Members(), ""), ", "))
 }
 
-// place returns the member with the name node, if there is one. It fails if the name or the address
-// is malformed, or if the address is that of another member. Only a node that takes the place of old
+// checkPlacement returns the member with the name node, if there is one. It fails if the name or the address
+// is malformed, or if another member has the address. Only a node that takes the place of old
 // may have its address.
-func place(r *raftwire.Raft, node, address, old string) (m raftwire.Server, found bool, err error) {
+func checkPlacement(r *raftwire.Raft, node, address, old string) (m raftwire.Server, found bool, err error) {
 	if node == "" || len(node) > engine.MaxNodeBytes {
 		return m, false, fmt.Errorf("nodes: invalid node name %q: use 1 to %d bytes", node, engine.MaxNodeBytes)
 	}
@@ -49,8 +49,8 @@ func elsewhere(m raftwire.Server) error {
 	return fmt.Errorf("%w: %s is at %s; to move it, run `lockstep members set-address %s ADDRESS`", ErrMember, m.Node, m.Address, m.Node)
 }
 
-// idle returns an error if another member than node is joining or takes the place of one.
-func idle(r *raftwire.Raft, node string) error {
+// checkNoChangePending returns an error if another member than node is joining or takes the place of one.
+func checkNoChangePending(r *raftwire.Raft, node string) error {
 	for _, m := range r.Members() {
 		if m.Node != node && (m.Joining || m.Replaces != "") {
 			return joins(m)
@@ -59,8 +59,8 @@ func idle(r *raftwire.Raft, node string) error {
 	return nil
 }
 
-// replaced returns an error while another member takes the place of node, which would remove node again.
-func replaced(r *raftwire.Raft, node string) error {
+// checkNotBeingReplaced returns an error while another member takes the place of node, which would remove node again.
+func checkNotBeingReplaced(r *raftwire.Raft, node string) error {
 	for _, m := range r.Members() {
 		if m.Replaces == node {
 			return fmt.Errorf("%w: %s is taking the place of %s; wait until it has, or run `lockstep members remove %s`",
@@ -74,9 +74,9 @@ func joins(m raftwire.Server) error {
 	return fmt.Errorf("%w: %s is still joining; wait until it has its vote, or run `lockstep members remove %s`", ErrChanging, m.Node, m.Node)
 }
 
-// spare returns an error if the cluster needs the vote of m: if the other voters that answer would
+// checkRemovable returns an error if the cluster needs the vote of m: if the other voters that answer would
 // form no quorum, or if m works while a change is under way that is to add a vote.
-func (n *Node) spare(r *raftwire.Raft, m raftwire.Server) error {
+func (n *Node) checkRemovable(r *raftwire.Raft, m raftwire.Server) error {
 	left, silent := n.without(r, m.Node)
 	switch run := left - len(silent); {
 	case left == 0:
@@ -85,15 +85,15 @@ func (n *Node) spare(r *raftwire.Raft, m raftwire.Server) error {
 		return fmt.Errorf("%w: without %s, only %d of its %d voters would answer; start %s first, or add a node",
 			ErrNoQuorum, m.Node, run, left, strings.Join(silent, " and "))
 	case n.answers(m.Node):
-		return idle(r, m.Node)
+		return checkNoChangePending(r, m.Node)
 	}
 	return nil
 }
 
-// found returns an error if m is to move to an address where it does not answer yet, and if without it, too few other
-// voters answer where the cluster expects them. An open connection is no proof, because it outlives a change of the
+// checkMove returns an error if m is to move to an address where it does not answer yet, and if without it, too few other
+// voters answer where the cluster expects them. An open connection is not a proof, because it outlives a change of the
 // address.
-func (n *Node) found(ctx context.Context, r *raftwire.Raft, m raftwire.Server, address string) error {
+func (n *Node) checkMove(ctx context.Context, r *raftwire.Raft, m raftwire.Server, address string) error {
 	if !m.Voter {
 		return nil
 	}

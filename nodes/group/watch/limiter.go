@@ -8,28 +8,28 @@ import (
 )
 
 const (
-	// turnWork and byteWork are what the node spends elsewhere on a turn of a stream and on a byte that is sent.
-	turnWork = 2 * time.Microsecond
-	byteWork = 5 * time.Nanosecond
-	// longestTurn bounds what one turn counts, because the process may have been stopped meanwhile.
-	longestTurn = 10 * time.Millisecond
-	// shareOfWork is the part of a processor that the watches of one principal may use at a node while those of no
+	// sliceWork and byteWork are the estimated overhead of one slice of a stream's work, and of one byte sent.
+	sliceWork = 2 * time.Microsecond
+	byteWork  = 5 * time.Nanosecond
+	// maxSliceWork bounds the charge for one slice, because the process may have been stopped meanwhile.
+	maxSliceWork = 10 * time.Millisecond
+	// shareOfWork is the part of a CPU that the watches of one principal may use at a node while those of no
 	// other principal have to pause. All together may use twice as much.
 	shareOfWork = 0.02
 	// eventWork comes in addition for each event of the log. It suffices to send each event once, at any rate.
 	eventWork = 2 * time.Microsecond
-	// workAtOnce is how much work a principal's watches may do without a pause after they have been idle.
-	workAtOnce = 100 * time.Millisecond
-	// listingsAtOnce is how many listings the watches of a principal may read at once. The node keeps the old version of
+	// workBurst is how much work a principal's watches may do without a pause after they have been idle.
+	workBurst = 100 * time.Millisecond
+	// maxListings is how many listings the watches of a principal may read at once. The node keeps the old version of
 	// everything that changes while a client reads a listing, which may take hours.
-	listingsAtOnce = 4
-	// manyPaced is the number of principals at which those without streams are forgotten.
-	manyPaced = 1024
+	maxListings = 4
+	// pruneThreshold is the number of principals at which those without streams are forgotten.
+	pruneThreshold = 1024
 )
 
-// pace lets the watches of a principal pause when they have taken more work than their share, so that nobody else waits
+// workLimiter lets the watches of a principal pause when they have taken more work than their share, so that nobody else waits
 // for them. After the pause, many events are sent together, which takes less work.
-type pace struct {
+type workLimiter struct {
 	mu sync.Mutex
 	of map[string]*workload
 	// pausing has the principals whose watches have to pause.
@@ -42,43 +42,45 @@ type workload struct {
 	working chan struct{}
 	// listing has an element for each listing that a client reads.
 	listing chan struct{}
-	// streams is guarded by pace.mu, and the other fields by working.
+	// streams is guarded by workLimiter.mu, and the other fields by working.
 	streams int
 	// bucket counts seconds of CPU time. It has been credited with eventWork for all events before event.
 	bucket ratelimit.TokenBucket
 	event  uint64
 }
 
-func newPace() *pace { return &pace{of: map[string]*workload{}, pausing: map[*workload]struct{}{}} }
+func newWorkLimiter() *workLimiter {
+	return &workLimiter{of: map[string]*workload{}, pausing: map[*workload]struct{}{}}
+}
 
 // enter returns the workload of a principal for another stream. The caller must call leave.
-func (p *pace) enter(principal string) *workload {
+func (p *workLimiter) enter(principal string) *workload {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	w := p.of[principal]
 	if w == nil {
-		if len(p.of) >= manyPaced {
+		if len(p.of) >= pruneThreshold {
 			for other, w := range p.of {
 				if w.streams == 0 {
 					delete(p.of, other)
 				}
 			}
 		}
-		w = &workload{working: make(chan struct{}, 1), listing: make(chan struct{}, listingsAtOnce)}
+		w = &workload{working: make(chan struct{}, 1), listing: make(chan struct{}, maxListings)}
 		p.of[principal] = w
 	}
 	w.streams++
 	return w
 }
 
-func (p *pace) leave(w *workload) {
+func (p *workLimiter) leave(w *workload) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	w.streams--
 }
 
-// spend adds work. It returns how long the watches of the principal have to pause before they go on at an event.
-func (p *pace) spend(w *workload, work time.Duration, now time.Time, event uint64) (pause time.Duration) {
+// spend adds work. It returns how long the watches of the principal have to pause before they continue at an event.
+func (p *workLimiter) spend(w *workload, work time.Duration, now time.Time, event uint64) (pause time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.pausing, w)
@@ -87,7 +89,7 @@ func (p *pace) spend(w *workload, work time.Duration, now time.Time, event uint6
 		work -= time.Duration(event-w.event) * eventWork
 		w.event = event
 	}
-	pause = w.bucket.Take(ratelimit.Limit{PerSecond: share, Burst: workAtOnce.Seconds()}, work.Seconds(), now)
+	pause = w.bucket.Take(ratelimit.Limit{PerSecond: share, Burst: workBurst.Seconds()}, work.Seconds(), now)
 	if pause > 0 {
 		p.pausing[w] = struct{}{}
 	}
