@@ -155,7 +155,7 @@ var rules = []rule{
 	},
 	{
 		"nodes/audit",
-		[]string{"nodes/group/replica", "nodes/share", "engine/...", "api/..."},
+		[]string{"nodes/group/replica", "nodes/share", "engine/...", "api/...", "internal/ratelimit"},
 		"it says what the audit log records, and touches no file",
 	},
 	{"nodes/disk/auditlog", []string{"nodes/audit", "nodes/disk", "internal/ratelimit"}, "it stores audit records in files"},

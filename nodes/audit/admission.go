@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/internal/ratelimit"
 	"lockstep/nodes/share"
 )
 
@@ -23,6 +24,8 @@ const (
 	refusalPause = time.Second
 )
 
+var refusalLimit = ratelimit.Limit{PerSecond: 1 / refusalPause.Seconds(), Burst: refusalBurst}
+
 // gapPause is the shortest time between two gaps of one account.
 const gapPause = time.Second
 
@@ -30,8 +33,9 @@ const gapPause = time.Second
 type admission struct {
 	// shares counts the events of each account after the free ones.
 	shares map[Account]int64
-	// refused says for each account when refusalBurst of its refusals can be recorded again.
-	refused map[Account]time.Time
+	// refused limits the refusals of each account. lastRefusal is the time of the latest one.
+	refused     map[Account]*ratelimit.TokenBucket
+	lastRefusal time.Time
 	// gaps has the records of each account that were left out.
 	gaps map[Account]*Record
 	lost uint64
@@ -51,15 +55,16 @@ func (r *admission) fits(a Account, count int) bool {
 
 // mayRefuse reports whether another refusal of an account is recorded. Anybody can cause refusals, at any rate.
 func (r *admission) mayRefuse(a Account, now time.Time) bool {
-	full := r.refused[a]
-	if now.After(full) || full.Sub(now) > 2*refusalBurst*refusalPause { // or the clock has jumped back
-		full = now
+	if r.lastRefusal.Sub(now) > refusalBurst*refusalPause { // the clock has jumped back, so the buckets would not refill
+		clear(r.refused)
+		r.lastRefusal = now
+	} else if now.After(r.lastRefusal) {
+		r.lastRefusal = now
 	}
-	if full.Sub(now) > (refusalBurst-1)*refusalPause {
-		return false
+	if r.refused[a] == nil {
+		r.refused[a] = new(ratelimit.TokenBucket)
 	}
-	r.refused[a] = full.Add(refusalPause)
-	return true
+	return r.refused[a].Allow(refusalLimit, 1, now)
 }
 
 // leaveOut counts a record that is not written.
@@ -78,7 +83,7 @@ func (r *admission) leaveOut(a Account, after Position, now time.Time) {
 // latest for later.
 func (r *admission) leftOut(now time.Time, all bool) (gaps []*Record) {
 	clear(r.shares)
-	maps.DeleteFunc(r.refused, func(_ Account, full time.Time) bool { return now.After(full) })
+	maps.DeleteFunc(r.refused, func(_ Account, b *ratelimit.TokenBucket) bool { return b.Full(refusalLimit, now) })
 	for a, gap := range r.gaps {
 		if all || now.Sub(gap.Since).Abs() >= gapPause {
 			gaps = append(gaps, gap)

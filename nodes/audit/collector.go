@@ -8,6 +8,7 @@ import (
 
 	"lockstep/engine"
 	"lockstep/engine/rights"
+	"lockstep/internal/ratelimit"
 	"lockstep/nodes/group/replica"
 )
 
@@ -75,7 +76,7 @@ type item struct {
 // node's data. wall returns the time of day.
 func NewCollector(node string, epoch uint64, last, through Position, wall func() time.Time) *Collector {
 	c := &Collector{node: node, wall: wall, wake: make(chan struct{}, 1), written: last, applied: through, local: last}
-	c.admission = admission{shares: map[Account]int64{}, refused: map[Account]time.Time{}, gaps: map[Account]*Record{}}
+	c.admission = admission{shares: map[Account]int64{}, refused: map[Account]*ratelimit.TokenBucket{}, gaps: map[Account]*Record{}}
 	c.enter(epoch)
 	return c
 }
