@@ -175,7 +175,8 @@ func (w *witness) negative(l history.Line, client string, a *asked, r history.Re
 	}
 	switch r.Reason { //nolint:exhaustive // the other reasons do not concern the life of the session
 	case history.ReasonSessionUnknown, history.ReasonSessionExpired:
-		truly = f.over != 0 || f.opened < w.renewed || f.principal != w.aclHistory.principals[client] && !w.aclHistory.always(client, "/", known, l.Seq)
+		truly = f.over != 0 || f.opened < w.renewed ||
+			f.principal != w.aclHistory.principals[client] && !w.aclHistory.always(client, "/", known, l.Seq)
 	case history.ReasonSessionSuperseded:
 		truly = f.superseded != 0 || f.left != 0
 	case history.ReasonForbidden:

@@ -93,7 +93,7 @@ func TestWitnessCatches(t *testing.T) {
 		}, "never sent"},
 		"an answer to a sending that never was": {func(r *run) {
 			spoil(r, 0, func(e *history.Answer) bool { e.Attempt = 2; return true })
-		}, "sending 2 of a request"},
+		}, "attempt 2 of a request"},
 		"an acknowledged request that the log has lost": {func(r *run) {
 			drop(r, func(e history.Entry) bool { return e.Index == r.index-1 })
 			drop(r, func(e history.Entry) bool { return e.Index == r.index })
