@@ -434,7 +434,7 @@ func TestCallerThatHasEndedGetsNothing(t *testing.T) {
 		_, errs["Next"] = h.Next(t.Context())
 		ctx, cancel := h.Context(t.Context())
 		defer cancel()
-		errs["Within"] = context.Cause(ctx)
+		errs["Context"] = context.Cause(ctx)
 		_, errs["Handle"] = serve.Handle(t.Context(), h.Caller,
 			&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}})
 		_, errs["Backup"] = h.Backup(&got, func() {})
@@ -449,7 +449,7 @@ func TestCallerThatHasEndedGetsNothing(t *testing.T) {
 			assert.ErrorIs(t, err, serve.ErrEnded, name)
 		}
 		assert.True(t, h.Ended())
-		servesNothing := []string{"Close", "Principal", "Ended", "IgnoreEvents", "Hold", "Decoding", "Sending", "Work"}
+		servesNothing := []string{"Close", "Principal", "Ended", "IgnoreEvents", "Charge", "Reserve", "WaitToDecode", "Sending", "Work"}
 		for method := range reflect.TypeOf(h.Caller).Methods() {
 			if !slices.Contains(servesNothing, method.Name) {
 				assert.Contains(t, errs, method.Name)
