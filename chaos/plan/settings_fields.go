@@ -80,7 +80,7 @@ func (s *Settings) fields() []field.Field {
 		field.Count("due-per-entry", &s.DuePerEntry, 1, 1<<20, 1024),
 		field.Count("freed-per-entry", &s.FreedPerEntry, 1, 1<<20, 1024),
 		field.Count("moves-per-entry", &s.MovesPerEntry, 8, 4096, 0),
-		field.Yes("no-glances", &s.DeferSearches),
+		field.Yes("defer-searches", &s.DeferSearches),
 		field.Count("value-bytes", &s.ValueBytes, 1, 1<<30, 256<<20),
 
 		field.Count("connections", &s.Connections, 1, 8, 1),

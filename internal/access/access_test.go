@@ -98,7 +98,7 @@ func TestRefusalsOfTheClusterArePredicted(t *testing.T) {
 		},
 		"quota without use": {
 			before: list, after: admin.ACL{Rules: list.Rules, Quotas: []admin.Quota{{Principal: "a"}}},
-			author: "ops", want: "bounds nothing", final: true,
+			author: "ops", want: "sets no limit", final: true,
 		},
 		"no path": {
 			before: list, after: Allow(list, admin.AccessRule{Principal: "a", Path: "a", Rights: admin.RightRead}),
