@@ -96,9 +96,7 @@ func (c *conn) lookUp(s *Server) knownRights {
 	known := c.known.Load()
 	if known == nil || known.list != list {
 		known = &knownRights{list: list, of: list.Of(c.key.principal), quota: quotaOf(list, c.key.principal)}
-		if c.client.Issued.Unix() != 0 { // a relaying node of an earlier version names no certificate
-			known.revoked = s.Revoked(c.client)
-		}
+		known.revoked = s.Revoked(c.client)
 		c.known.Store(known)
 	}
 	return *known
