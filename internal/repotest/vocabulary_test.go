@@ -50,7 +50,6 @@ var notNames = map[string]string{
 // keeps lists the files that may use such a word, and why.
 var keeps = map[string]string{
 	"internal/repotest/vocabulary_test.go": "it lists the words",
-	"nodes/disk/config.go":                 "data directories have had this JSON field since the first version",
 }
 
 func TestWordsAreTheFieldsOwn(t *testing.T) {

@@ -12,7 +12,7 @@ type Identity struct {
 	Cluster string `json:"cluster"`
 	Node    string `json:"node"`
 	// Epoch 0 in Config accepts the epoch of an existing directory, and means 1 for a new one.
-	Epoch uint64 `json:"lineage"` // the first version's name, kept for existing disks
+	Epoch uint64 `json:"epoch"`
 }
 
 // Config names the directory to open and its owner. Start from DefaultConfig.

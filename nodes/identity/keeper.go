@@ -105,7 +105,7 @@ type Keeper struct {
 }
 
 // Open reads the disk's identity, or creates one. Raft must be running, but must not be connected
-// to other nodes yet. It fails with ErrOutdated, or if the stored identity is damaged.
+// to other nodes yet. It fails with ErrOutdated, or if the stored identity is damaged or missing.
 func Open(cfg Config, deps Deps) (*Keeper, error) {
 	k := &Keeper{
 		cfg: cfg, deps: deps, process: deps.Rand.Uint64() | 1, // never 0, which means no process
@@ -118,12 +118,10 @@ func Open(cfg Config, deps Deps) (*Keeper, error) {
 		return nil, err
 	}
 	if !found {
-		k.record.Disk = id
 		if deps.Raft.LastIndex() > 0 {
-			// An earlier version stored no identity. The ID of such a cluster is derived from its
-			// name.
-			k.record.Cluster = clusterID(cfg.Cluster, cfg.Epoch, nil)
+			return nil, errNoIdentity
 		}
+		k.record.Disk = id
 	}
 	if _, err := load(deps.Raft, memoriesKey, &k.memories); err != nil {
 		return nil, err

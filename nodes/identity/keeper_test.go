@@ -192,15 +192,18 @@ func TestNodeThatLagsDoesNotRefuseTheNewerDisk(t *testing.T) {
 	assert.Nil(t, own)
 }
 
-// Earlier versions did not record disk IDs. If a voter's disk has not been seen since then, the
-// voter has voted with the disk that it had at that time.
+func TestLogWithoutIdentityIsRefused(t *testing.T) {
+	n1, _, _ := formed(t)
+	delete(n1.disk.kept, recordKey)
+	_, err := begin("n1", n1.disk)
+	require.ErrorIs(t, err, errNoIdentity)
+}
+
+// A voter whose disk is unknown may have voted with another disk.
 func TestEmptyDiskDoesNotGetTheVoteOfAnUnknownOne(t *testing.T) {
-	earlier := &disk{kept: make(map[string][]byte)}
-	earlier.append(4, withDisk([]raftwire.Server{
-		{Node: "n1", Address: "n1:1", Voter: true}, {Node: "n2", Address: "n2:1", Voter: true}, {Node: "n3", Address: "n3:1", Voter: true},
-	}, "", "")...)
-	n1, n2, wiped := start(t, "n1", earlier), start(t, "n2", earlier.copied()), start(t, "n3", nil)
-	meet(n1, n2)
+	n1, _, _ := formed(t)
+	n1.disk.append(4, withDisk(n1.disk.members, "n3", "")...)
+	wiped := start(t, "n3", nil)
 	theirs, own := meet(n1, wiped)
 	assert.Contains(t, theirs.GetDetail(), "members replace n3")
 	assert.Contains(t, own.GetDetail(), "members replace n3")
