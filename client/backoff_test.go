@@ -37,7 +37,7 @@ func TestProp_PauseIsWithinBounds(t *testing.T) {
 		rng := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
 		got := pause(rapid.IntRange(0, 200).Draw(t, "n"), lowest, highest, rng.Int64N)
 		if got < 0 || got > highest {
-			t.Fatalf("pause %v is not within 0 and %v", got, highest)
+			t.Fatalf("pause %v is outside the range 0 to %v", got, highest)
 		}
 	})
 }

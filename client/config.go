@@ -77,7 +77,7 @@ func (c Config) Validate() error {
 		errs = append(errs, invalid(opOpen, format, args...))
 	}
 	if len(c.Endpoints) == 0 {
-		refuse("Endpoints is empty: name at least one node of the cluster")
+		refuse("Endpoints is empty: specify at least one node of the cluster")
 	}
 	for i, e := range c.Endpoints {
 		if e == "" {

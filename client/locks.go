@@ -62,7 +62,7 @@ func CheckRequests(requested []LockRequest) error {
 	}
 	switch n := len(requested); {
 	case n == 0:
-		return refuse("no locks requested: name at least one")
+		return refuse("no locks requested: specify at least one")
 	case n > MaxLocksAtOnce:
 		return refuse("%d locks requested at once, at most %d are allowed: lock a common parent, or split the request", n, MaxLocksAtOnce)
 	}

@@ -106,7 +106,7 @@ func TestSeveralLocksThatMakeNoSense(t *testing.T) {
 			requested []client.LockRequest
 			says      string
 		}{
-			"none":                     {nil, "name at least one"},
+			"none":                     {nil, "specify at least one"},
 			"one twice":                {several("/a", "/b", "/a"), "/a is named twice"},
 			"too many":                 {many, "at most 64"},
 			"no path":                  {several("/a", "b"), "does not begin with a slash"},

@@ -115,7 +115,7 @@ func (o sessionOptions) check() error {
 //     can be called again.
 func (c *Client) TakeOver(ctx context.Context, credential Credential) (*Session, error) {
 	if credential.Session == 0 || len(credential.Secret) == 0 || len(credential.Secret) > maxStringBytes {
-		return nil, &Error{Op: "take over", Err: ErrInvalid, Detail: "the credential names no session or has no secret"}
+		return nil, &Error{Op: "take over", Err: ErrInvalid, Detail: "the credential is missing its session or secret"}
 	}
 	if epoch := c.Epoch(); credential.Epoch != epoch {
 		return nil, &Error{

@@ -208,7 +208,7 @@ func TestOpenSaysWhatIsMissing(t *testing.T) {
 				require.NoError(t, os.MkdirAll("data/client", 0o700))
 				require.NoError(t, os.WriteFile("data/client/endpoints", []byte("\n,\n"), 0o600))
 			},
-			says: "names no endpoint",
+			says: "lists no endpoints",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

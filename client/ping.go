@@ -21,7 +21,7 @@ const (
 )
 
 // errNoPong is why the client looks for another node.
-var errNoPong = errors.New("the node no longer answers")
+var errNoPong = errors.New("the node stopped responding")
 
 // detectorState is the state of a failureDetector. While the node is silent, the detector moves through the states in
 // order. Any frame from the node returns it to detectorIdle.

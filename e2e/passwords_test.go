@@ -93,7 +93,7 @@ func TestCurlIsThePrincipalOfItsPassword(t *testing.T) {
 	answers(acquire("/ci/3"), "401.*no credentials")
 	answers(acquire("/ci/3", "--user", "operator:"+text), "401.*is wrong")
 	answers(acquire("/ci/3", "--oauth2-bearer", foreign), "401.*is wrong")
-	answers(acquire("/ci/3", "--oauth2-bearer", run(0, "passwords issue ci --expires 1ns")), "401.*has expired")
+	answers(acquire("/ci/3", "--oauth2-bearer", run(0, "passwords issue ci --expires 1ns")), "401.*expired at")
 	answers(acquire("/ci/3", "--oauth2-bearer", run(0, "passwords issue ci --from 10.0.0.0/8")), "401.*may not be used from 127")
 
 	run(0, "acl quota ci --locks 3")

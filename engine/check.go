@@ -80,7 +80,7 @@ func checkSome(name string, ok bool) string {
 	if ok {
 		return ""
 	}
-	return "no " + name + " is given"
+	return "no " + name + " was specified"
 }
 
 func checkText(name, text string, limit int) string {
@@ -111,9 +111,9 @@ func checkPath(path string) string {
 func (r *Request) checkHeader() string {
 	switch {
 	case r.Session == 0:
-		return "no session is given"
+		return "no session was specified"
 	case r.Incarnation == 0:
-		return "no incarnation is given"
+		return "no incarnation was specified"
 	case r.Sequence == 0 || r.Sequence > MaxSequence:
 		return fmt.Sprintf("the sequence is %d: want 1 to %d", r.Sequence, uint64(MaxSequence))
 	case r.AckedThrough >= r.Sequence:
@@ -150,7 +150,7 @@ func checkTTL(ttl, grace time.Duration) string {
 func (c *Acquire) check() string {
 	switch {
 	case c.Owner == 0:
-		return "no owner is given"
+		return "no owner was specified"
 	case len(c.And) >= MaxLocksAtOnce:
 		return fmt.Sprintf("the request asks for %d locks at once, at most %d are allowed", len(c.And)+1, MaxLocksAtOnce)
 	case c.Priority > MaxPriority:
@@ -183,7 +183,7 @@ func (c *Acquire) checkLocks() string {
 		case w.Path == before.Path:
 			return w.Path + " is named twice: name each lock once"
 		case w.Path < before.Path:
-			return fmt.Sprintf("%s is named after %s: name each lock once, by path", w.Path, before.Path)
+			return fmt.Sprintf("%s is named after %s: name each lock once, sorted by path", w.Path, before.Path)
 		}
 		before = *w
 	}
@@ -214,7 +214,7 @@ func (c *SetRules) check() string {
 	case c.Scheme != 0 && !c.Scheme.Valid():
 		return fmt.Sprintf("unknown deadlock scheme %d", uint8(c.Scheme))
 	case c.Hierarchy == 0 && c.Policy == 0 && c.Scheme == 0 && c.Step == 0 && c.Seed == 0:
-		return "no rule is given: name at least one"
+		return "no rule was specified: set at least one"
 	}
 	if c.Step != 0 {
 		if what := checkSpan("waiting step", c.Step, MinStep, MaxStep); what != "" {
@@ -237,11 +237,11 @@ func checkWait(w Waiting) string {
 func (c *Convert) check() string {
 	switch {
 	case c.Owner == 0:
-		return "no owner is given"
+		return "no owner was specified"
 	case !c.Mode.Valid() || c.Mode == mode.Permit:
 		return fmt.Sprintf("cannot convert to unknown mode %d", uint8(c.Mode))
 	case c.Token == 0:
-		return "no token is given"
+		return "no token was specified"
 	}
 	return firstOf(checkWait(c.Wait), c.checkHeader(), checkPath(c.Path))
 }

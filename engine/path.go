@@ -18,9 +18,9 @@ func CheckPath(path string) error {
 	case path[0] != '/':
 		return fmt.Errorf("%w: it does not start with '/'", ErrPath)
 	case len(path) > MaxPathBytes:
-		return fmt.Errorf("%w: it has %d bytes, and the limit is %d", ErrPath, len(path), MaxPathBytes)
+		return fmt.Errorf("%w: it is %d bytes long, and the limit is %d", ErrPath, len(path), MaxPathBytes)
 	case path == "/":
-		return fmt.Errorf("%w: '/' names no lock", ErrPath)
+		return fmt.Errorf("%w: '/' is not a lock", ErrPath)
 	}
 	if plainPath(path) {
 		return nil

@@ -23,7 +23,7 @@ func TestCheckPath(t *testing.T) {
 		{"most segments, not plain", strings.Repeat("/ü", MaxPathSegments), ""},
 		{"empty", "", "it is empty"},
 		{"no slash", "a/b", "does not start with '/'"},
-		{"only a slash", "/", "names no lock"},
+		{"only a slash", "/", "is not a lock"},
 		{"trailing slash", "/a/", "segment 2 is empty"},
 		{"double slash", "/a//b", "segment 2 is empty"},
 		{"two slashes", "//", "segment 1 is empty"},
@@ -34,7 +34,7 @@ func TestCheckPath(t *testing.T) {
 		{"C1 control", "/a\u0085", "control character at byte 2"},
 		{"zero byte", "/a\x00", "control character at byte 2"},
 		{"broken UTF-8", "/a\xff", "not valid UTF-8"},
-		{"too many bytes", "/" + strings.Repeat("x", MaxPathBytes), "513 bytes, and the limit is 512"},
+		{"too many bytes", "/" + strings.Repeat("x", MaxPathBytes), "513 bytes long, and the limit is 512"},
 		{"too many segments", strings.Repeat("/s", MaxPathSegments+1), "33 segments, and the limit is 32"},
 		{"too many segments, not plain", strings.Repeat("/ü", MaxPathSegments+1), "33 segments, and the limit is 32"},
 	} {

@@ -26,14 +26,14 @@ var refusals = []struct {
 	reason Reason
 }{
 	{"a lock that somebody holds, without waiting", "acquire b /x; acquire a /x", nil, ReasonHeld},
-	{"to release what one does not hold", "acquire b /x; release a /x token=1", nil, ReasonNotHolder},
+	{"to release a lock that it does not hold", "acquire b /x; release a /x token=1", nil, ReasonNotHolder},
 	{
 		"to upgrade the grant of another owner of the same session",
 		"acquire a /x shared; convert a /x owner=2 token=1 to=exclusive", nil, ReasonNotHolder,
 	},
 	{"a lock again, in another mode", "acquire a /x shared; acquire a /x", nil, ReasonConversion},
-	{"a lock that one holds, together with others", "acquire a /x; acquire a /x /y:exclusive", nil, ReasonConversion},
-	{"a second thing while waiting for the first", "acquire b /x; acquire a /x wait=forever; acquire a /y", nil, ReasonAlreadyWaiting},
+	{"several locks, one of which it already holds", "acquire a /x; acquire a /x /y:exclusive", nil, ReasonConversion},
+	{"a second lock while waiting for the first", "acquire b /x; acquire a /x wait=forever; acquire a /y", nil, ReasonAlreadyWaiting},
 	{
 		"to upgrade while another holder waits to do so",
 		"acquire a /x shared; acquire b /x shared; convert b /x token=2 to=exclusive wait=forever; " +
@@ -47,7 +47,7 @@ var refusals = []struct {
 	{"to revoke a grant that has ended", "acquire a /x; release a /x token=1; revoke b /x token=1", nil, ReasonNoGrant},
 	{"permits of a lock that is in use with modes", "acquire b /x shared; acquire a /x permits=1/3", nil, ReasonPermits},
 	{"a mode of a counting lock", "acquire b /x permits=1/3; acquire a /x shared", nil, ReasonPermits},
-	{"permits of another number than the others have", "acquire b /x permits=1/3; acquire a /x permits=1/4", nil, ReasonPermits},
+	{"permits with a different total than other holders use", "acquire b /x permits=1/3; acquire a /x permits=1/4", nil, ReasonPermits},
 	{"to convert permits", "acquire a /x permits=1/3; convert a /x token=1 to=exclusive", nil, ReasonPermits},
 	{"more permits than there are", "acquire a /x permits=4/3", nil, ReasonInvalid},
 	{"no permits", "acquire a /x permits=0/3", nil, ReasonInvalid},
@@ -57,7 +57,7 @@ var refusals = []struct {
 	{"a mode that does not exist", "acquire a /x mode=9", nil, ReasonInvalid},
 	{"to convert to a mode that does not exist", "acquire a /x; convert a /x token=1 mode=9", nil, ReasonInvalid},
 	{"the same lock twice in one request", "acquire a /x /x:shared", nil, ReasonInvalid},
-	{"several locks in another order than that of their paths", "acquire a /y /x:shared", nil, ReasonInvalid},
+	{"several locks that are not sorted by path", "acquire a /y /x:shared", nil, ReasonInvalid},
 	{"more locks at once than are allowed", "", func(r Request) Command {
 		c := &Acquire{Request: r, Owner: 1, Path: "/x", Mode: Shared}
 		for i := range MaxLocksAtOnce {
@@ -67,10 +67,10 @@ var refusals = []struct {
 	}, ReasonInvalid},
 	{"a path that does not begin with a slash", "acquire a x", nil, ReasonInvalid},
 	{"a path that ends with a slash", "acquire a /x/", nil, ReasonInvalid},
-	{"a priority beyond the highest", "acquire a /x priority=1001", nil, ReasonInvalid},
+	{"a priority above the maximum", "acquire a /x priority=1001", nil, ReasonInvalid},
 	{"a wait, a hold or a lock-delay out of bounds", "acquire a /x hold=1ns", nil, ReasonInvalid},
 	{
-		"to wait where that would be forever",
+		"a wait that would never end",
 		"rules a / deadlocks=detect; acquire b /y; acquire a /x; acquire b /x wait=forever; acquire a /y wait=forever", nil, ReasonDeadlock,
 	},
 	{"to wait for an older owner, under wait-die", "rules a / deadlocks=wait-die; acquire b /x; acquire a /x wait=forever", nil, ReasonDied},
@@ -99,8 +99,8 @@ var refusals = []struct {
 		"priority that ages backwards",
 		"", func(r Request) Command { return &SetRules{Request: r, Path: "/t", Policy: Hybrid, Step: -time.Second} }, ReasonInvalid,
 	},
-	{"to change no rule", "rules a /t", nil, ReasonInvalid},
-	{"to write a value that has another version by now", "set a /x to=one; set a /x to=two version=0", nil, ReasonVersion},
+	{"an empty rule change", "rules a /t", nil, ReasonInvalid},
+	{"to write a value whose version has changed", "set a /x to=one; set a /x to=two version=0", nil, ReasonVersion},
 	{"to write a value with a grant that is not exclusive", "acquire a /x shared; set a /x to=one token=1", nil, ReasonNotExclusive},
 	{
 		"to write a value with a token whose grant has ended",
@@ -111,12 +111,12 @@ var refusals = []struct {
 		return &SetValue{Request: r, Path: "/x", Data: strings.Repeat("x", MaxValueBytes+1)}
 	}, ReasonInvalid},
 	{"more than a limit allows", "limit locks=1; acquire b /x; acquire a /y", nil, ReasonResourceExhausted},
-	{"hundreds of locks at once, with those above them", "raise", func(r Request) Command {
+	{"hundreds of locks at once, counting their ancestors", "raise", func(r Request) Command {
 		requested := deepest(9)
 		return &Acquire{Request: r, Owner: 1, Path: requested[0].Path, Mode: Shared, And: requested[1:]}
 	}, ReasonResourceExhausted},
 	{
-		"more than its principal may have of a limit",
+		"more than its principal's share of a limit",
 		"limit locks=1; raise; acl a a:/:admin b:/b:acquire; acquire b /b", nil, ReasonResourceExhausted,
 	},
 	{"what its principal has no right to", "acl a a:/:admin b:/b:acquire; acquire b /x", nil, ReasonForbidden},
@@ -133,7 +133,7 @@ var refusals = []struct {
 	{"more locks than the quota of its principal", "acl a *:quota:locks-1; acquire a /x; acquire a /y", nil, ReasonQuota},
 	{"a priority that the quota of its principal does not allow", "acl a *:quota:below-100; acquire a /x priority=100", nil, ReasonForbidden},
 	{"a TTL out of bounds", "open d ttl=1s", nil, ReasonInvalid},
-	{"a grace too short for clocks that differ in rate", "open d ttl=10s grace=1ms", nil, ReasonInvalid},
+	{"a grace period too short to allow for clock drift", "open d ttl=10s grace=1ms", nil, ReasonInvalid},
 	{"to shorten a TTL that has changed meanwhile", "shorten a ttl=5s version=7", nil, ReasonTTLChanged},
 	{"anything, in a session that does not exist", "acquire nobody /x", nil, ReasonSessionUnknown},
 	{
@@ -148,14 +148,14 @@ var refusals = []struct {
 	},
 	{"a request again whose answer was acknowledged", "acquire a /x seq=5 acked=4; acquire a /x seq=3", nil, ReasonSequenceAcknowledged},
 	{"too many requests that are not acknowledged", "acquire a /x seq=100", nil, ReasonSequenceWindow},
-	{"two things under one sequence", "acquire a /x seq=1; acquire a /y seq=1", nil, ReasonSequenceReused},
+	{"two different requests with one sequence number", "acquire a /x seq=1; acquire a /y seq=1", nil, ReasonSequenceReused},
 	{"a request that was cancelled before it arrived", "cancel a target=2 seq=1; acquire a /x seq=2", nil, ReasonCancelled},
 	{"to extend or release a lease with a wrong secret", "lease k /x; release-lease wrong", nil, ReasonLeaseUnknown},
 	{"to extend or release a lease after its end", "lease k /x hold=1s; at 1s; extend-lease k", nil, ReasonLeaseEnded},
 	{"to extend or release a lease, naming a grant that it does not have", "lease k /x; release-lease k token=2", nil, ReasonNotHolder},
 	{"to extend a lease that is being revoked", "lease k /x; revoke a /x token=1; extend-lease k", nil, ReasonRevoked},
 	{"to extend a lease without the right to its locks", "lease k /x; acl a a:/:admin; extend-lease k", nil, ReasonForbidden},
-	{"a lease whose wait is over", "acquire a /x; lease k /x wait=1s; at 1s; lease k /x", nil, ReasonTimedOut},
+	{"a lease whose wait has timed out", "acquire a /x; lease k /x wait=1s; at 1s; lease k /x", nil, ReasonTimedOut},
 	{"a lease with the secret of another one", "lease k /x; lease k /y", nil, ReasonSecretReused},
 	{"a lease with a secret that was just refused", "acquire a /x; refused lease k /x; end a; lease k /x", nil, ReasonHeld},
 	{"a shared lease with a value", "lease k /x shared value=v", nil, ReasonInvalid},
@@ -167,7 +167,7 @@ var refusals = []struct {
 	},
 	{"to replace a key for which others wait", "keys k /x:put; acquire a /x wait=forever; keys l /x:put", nil, ReasonHeld},
 	{"to extend or replace a key that is being revoked", "keys k /x:put; revoke a /x token=1; keys l /x:put", nil, ReasonRevoked},
-	{"a decision of a leader that is none any more", "expire a term=7", nil, ReasonStaleTerm},
+	{"a decision of a former leader", "expire a term=7", nil, ReasonStaleTerm},
 }
 
 const refusalsPage = "../docs/refusals.md"
@@ -176,7 +176,7 @@ const refusalsPage = "../docs/refusals.md"
 func TestEveryRefusalIsInTheTable(t *testing.T) {
 	given := map[Reason]bool{}
 	var table strings.Builder
-	table.WriteString("| who asks for | is refused for | and told |\n|---|---|---|\n")
+	table.WriteString("| request | reason | message |\n|---|---|---|\n")
 	for _, row := range refusals {
 		t.Run(row.asks, func(t *testing.T) {
 			refusal := refused(t, row.lines, row.odd)
@@ -191,7 +191,7 @@ func TestEveryRefusalIsInTheTable(t *testing.T) {
 	}
 	page, err := os.ReadFile(refusalsPage)
 	require.NoError(t, err)
-	start := strings.Index(string(page), "| who asks for")
+	start := strings.Index(string(page), "| request | reason")
 	require.Positive(t, start)
 	length := strings.Index(string(page[start:]), "\n\n") + 1
 	if flag.Lookup("rewrite").Value.String() == "true" {

@@ -232,7 +232,7 @@ func (e *Engine) restoreAbove(path string, m Mode) error {
 
 func (e *Engine) restoreGrant(l *lock, g *grant) error {
 	if e.deadlineTaken(g.terms().until, g.since()) {
-		return fmt.Errorf("%w: deadline of token %d twice", ErrCorrupt, g.token)
+		return fmt.Errorf("%w: duplicate deadline for token %d", ErrCorrupt, g.token)
 	}
 	if g.session == 0 {
 		e.indexGrant(nil, l, g)

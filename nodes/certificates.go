@@ -26,13 +26,13 @@ func (n *Node) outsider(peer transport.Peer, why string) {
 	}
 }
 
-// CutsOff implements serve.Operators. Members that do not answer have nothing to lose now.
-func (n *Node) CutsOff(ctx context.Context, list *rights.List) string {
+// WouldCutOff implements serve.Operators. Members that do not answer have nothing to lose now.
+func (n *Node) WouldCutOff(ctx context.Context, list *rights.List) string {
 	concerned := false
 	for _, r := range list.Revoked {
 		concerned = concerned || r.OfNode() || r.Principal == ""
 		if at := time.Unix(r.Before, 0); r.OfNode() && at.After(n.deps.Clocks.Wall().Add(clockError)) {
-			return fmt.Sprintf("%s could not return before %s, because all certificates issued until then are revoked: name an earlier time",
+			return fmt.Sprintf("%s could not return before %s, because all certificates issued until then are revoked: use an earlier time",
 				r.Principal, at.UTC().Format(time.RFC3339))
 		}
 	}

@@ -97,7 +97,7 @@ func (c Config) Validate() error {
 	refuse(c.Rounds.Timeout < c.Rounds.RetryInterval,
 		"Rounds.Timeout %v is below Rounds.RetryInterval %v", c.Rounds.Timeout, c.Rounds.RetryInterval)
 	refuse(c.Lengthening < 1 || c.Lengthening > expiry.MaxLengthening,
-		"Lengthening %d is not within 1 to %d", c.Lengthening, expiry.MaxLengthening)
+		"Lengthening %d is outside the range 1 to %d", c.Lengthening, expiry.MaxLengthening)
 	return errors.Join(append(problems,
 		c.peers().Validate(), c.Config.Validate(), c.Batches.Validate(), c.Watches.Validate(), c.engine().Validate())...)
 }

@@ -133,7 +133,7 @@ func TestNobodyTouchesTheReceiptsOfAnotherPrincipal(t *testing.T) {
 		other := admit(t, c, node, "p")
 		other.change(keysFrame(known, putKey("/a", "")))
 		other.change(keysFrame("q"+known, putKey("/b", "")))
-		for _, secret := range []string{known, serve.OwnSecret + "\x00pq\x00" + known} {
+		for _, secret := range []string{known, serve.ScopedPrefix + "\x00pq\x00" + known} {
 			assert.NotNil(t, other.must(leaseFrame("/a", []byte(secret))).GetRefusal())
 		}
 		assert.True(t, admit(t, c, node, "pq").change(keysFrame(known, putKey("/k", ""))).GetMade())

@@ -71,7 +71,7 @@ func checkNotBeingReplaced(r *raftwire.Raft, node string) error {
 }
 
 func joins(m raftwire.Server) error {
-	return fmt.Errorf("%w: %s is still joining; wait until it has its vote, or run `lockstep members remove %s`", ErrChanging, m.Node, m.Node)
+	return fmt.Errorf("%w: %s is still joining; wait until it is a voter, or run `lockstep members remove %s`", ErrChanging, m.Node, m.Node)
 }
 
 // checkRemovable returns an error if the cluster needs the vote of m: if the other voters that answer would

@@ -85,9 +85,9 @@ func TestMembersThatCannotBeAdded(t *testing.T) {
 				"n1", "elsewhere:1", "already a member: n1 is at n1:1; to move it, run `lockstep members set-address n1 ADDRESS`",
 			},
 			"address of another":   {"n4", "n1:1", "give each node an address of its own"},
-			"mark in the address":  {"n4", "n4:1#", "write host:port, without # and +"},
-			"mark in the address ": {"n4", "n+4:1", "write host:port, without # and +"},
-			"no port":              {"n4", "n4", "write host:port"},
+			"mark in the address":  {"n4", "n4:1#", "use host:port, without # and +"},
+			"mark in the address ": {"n4", "n+4:1", "use host:port, without # and +"},
+			"no port":              {"n4", "n4", "use host:port"},
 			"no name":              {"", "n4:1", "invalid node name"},
 		} {
 			problem := caller.Must(changeMember(lockstepv1.ChangeMember_CHANGE_ADD, refused.node, refused.address)).GetProblem()

@@ -89,7 +89,7 @@ func TestCallersEndWithTheirPassword(t *testing.T) {
 			assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, codeOf(t, err))
 		}
 		ends("revoked", &lockstepv1.Password{Revoke: true})
-		ends("has expired", &lockstepv1.Password{Expires: c.Clocks().Wall().Unix() + 2})
+		ends("expired at", &lockstepv1.Password{Expires: c.Clocks().Wall().Unix() + 2})
 		ends("may not be used from", &lockstepv1.Password{Networks: []string{"10.0.1.0/24"}})
 		require.NotNil(t, changePassword(ops, nil, &lockstepv1.RevokedCertificate{Principal: "ann", Before: 1000},
 			&lockstepv1.RevokedCertificate{Principal: "ann", Serial: "ab"}).GetDone(), "these are about other credentials")

@@ -37,7 +37,7 @@ func TestRequestsInASecondAreBounded(t *testing.T) {
 			require.Less(t, n, 10)
 			if p := g.ops.Must(list).GetProblem(); p != nil {
 				assert.Equal(t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, p.GetCode())
-				assert.Contains(t, p.GetDetail(), "more than the 10 requests in a second")
+				assert.Contains(t, p.GetDetail(), "more than the 10 requests per second")
 				wait = time.Duration(p.GetRetryAfterNs())
 			}
 		}
@@ -195,7 +195,7 @@ func TestRequestsAreBoundedWithoutAQuota(t *testing.T) {
 		before := newGuest(t, c, "stranger", c.Leader())
 		assert.Nil(t, busy(before), "there are no rules yet")
 		ops, _ := governed(t, c)
-		assert.Contains(t, busy(newGuest(t, c, "stranger", c.Leader())).GetDetail(), "more than the 1000 requests in a second")
+		assert.Contains(t, busy(newGuest(t, c, "stranger", c.Leader())).GetDetail(), "more than the 1000 requests per second")
 		assert.Nil(t, busy(ops))
 	})
 }

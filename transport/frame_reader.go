@@ -71,7 +71,7 @@ func NewFrameReader(src io.Reader, maxFrame int) *FrameReader {
 // SetLimit changes maxFrame for the following frames.
 func (f *FrameReader) SetLimit(maxFrame int) {
 	if maxFrame < 0 || maxFrame > MaxFrame {
-		panic(fmt.Sprintf("transport: frame limit %d is not within 0..%d", maxFrame, MaxFrame))
+		panic(fmt.Sprintf("transport: frame limit %d is outside the range 0..%d", maxFrame, MaxFrame))
 	}
 	f.max = maxFrame
 }

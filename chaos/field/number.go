@@ -43,7 +43,7 @@ func (v number[T]) Set(text string) error {
 
 func (v number[T]) Check() error {
 	if !v.IsDefault() && (*v.At < v.Min || *v.At > v.Max) {
-		return fmt.Errorf("%s is not within %s to %s", v.Text(), v.Format(v.Min), v.Format(v.Max))
+		return fmt.Errorf("%s is outside the range %s to %s", v.Text(), v.Format(v.Min), v.Format(v.Max))
 	}
 	return nil
 }

@@ -75,7 +75,7 @@ func TestParseErrorsSayWhereAndWhatWasMeant(t *testing.T) {
 		"a setting":         {"plan 2\n\nset voter=3", `line 3: "voter": unknown field; expected one of duration, `},
 		"a setting meant":   {"plan 2\nset voter=3", `; did you mean "voters"?`},
 		"a setting's value": {"plan 2\nset voters=many", `line 2: "voters=many": "many" is not a whole number`},
-		"a setting's bound": {"plan 2\nset voters=9", `line 2: "voters=9": 9 is not within 1 to 5`},
+		"a setting's bound": {"plan 2\nset voters=9", `line 2: "voters=9": 9 is outside the range 1 to 5`},
 		"a choice":          {"plan 2\nset transport=quick", `"quick" is not one of plain, tcp, quic, auto; did you mean "quic"?`},
 		"a setting twice":   {"plan 2\nset voters=3\nset voters=5", `line 3: "voters": already appears in line 2`},
 		"a bare setting":    {"plan 2\nset voters 3", `line 2: "voters": a setting is written as voters=5`},

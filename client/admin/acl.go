@@ -93,7 +93,7 @@ type Quota struct {
 	// Locks bounds the locks held, and Waiters the waiting requests.
 	Locks   uint32 `json:"locks,omitempty"`
 	Waiters uint32 `json:"waiters,omitempty"`
-	// Watches and Requests bound the watches, and the requests in a second, at each node.
+	// Watches and Requests bound the watches, and the requests per second, at each node.
 	Watches  uint32 `json:"watches,omitempty"`
 	Requests uint32 `json:"requests,omitempty"`
 	// PriorityBelow is higher than all priorities that the principal may ask for.

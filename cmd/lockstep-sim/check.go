@@ -59,7 +59,7 @@ such file.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch len(args) {
 			case 0:
-				return usage("%s: FILE is missing: name a history written by lockstep-sim run --history", cmd.CommandPath())
+				return usage("%s: FILE is missing: specify a history written by lockstep-sim run --history", cmd.CommandPath())
 			case 1:
 				return nil
 			}

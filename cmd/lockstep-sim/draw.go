@@ -26,7 +26,7 @@ Anything that a line leaves out has its default.`,
 	cmd.Flags().Uint64Var(&seed, "seed", 0, "generate the plan from this seed")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if !cmd.Flags().Changed("seed") {
-			return usage("%s: no plan to print: name a --seed", cmd.CommandPath())
+			return usage("%s: no plan to print: specify a --seed", cmd.CommandPath())
 		}
 		r, err := recipe.recipe(cmd)
 		if err != nil {

@@ -53,7 +53,7 @@ func (s *source) resolve() (selection, error) {
 		return selection{}, err
 	}
 	if !s.cmd.Flags().Changed("seed") && s.plan == "" {
-		return selection{}, usage("%s: nothing to run: name a --seed or a --plan", s.cmd.CommandPath())
+		return selection{}, usage("%s: nothing to run: specify a --seed or a --plan", s.cmd.CommandPath())
 	}
 	recipe, err := s.recipe.recipe(s.cmd)
 	if err != nil {

@@ -129,7 +129,7 @@ func TestClusterNeedsEverything(t *testing.T) {
 		{"no name", "config add", "CLUSTER is missing"},
 		{"no name of a cluster", "config add Orders", `"Orders" is not a cluster name`},
 		{"no endpoints", "config add orders" + flags, "there are no endpoints"},
-		{"no port", "config add orders --endpoints a" + flags, "write host:port"},
+		{"no port", "config add orders --endpoints a" + flags, "use host:port"},
 		{"no certificates", "config add orders --endpoints a:1", "there are no certificates"},
 		{"no such certificate", "config add orders --endpoints a:1 --ca x --cert x --key x", "open x: no such file"},
 		{"no such cluster", "config use orders", "there is no cluster"},

@@ -64,7 +64,7 @@ the others at the next free ports. Clients need no password there, unless you ad
 	cmd.Flags().Func("redis", "loopback `address` of the first node's Redis port; port 0: any (default none)", func(text string) error {
 		cfg.Redis, _ = netip.ParseAddrPort(strings.Replace(text, "localhost:", "127.0.0.1:", 1)) // the zero address is not on loopback
 		if !cfg.Redis.Addr().IsLoopback() {
-			return errors.New("want a loopback address, such as 127.0.0.1:6379; other machines need redis.listen of `lockstepd serve`")
+			return errors.New("want a loopback address, such as 127.0.0.1:6379; for remote clients, use `lockstepd serve` with redis.listen")
 		}
 		return nil
 	})

@@ -45,7 +45,7 @@ func TestWrongUsage(t *testing.T) {
 		{"no node id", "certs node", "ID is missing", exits.Usage},
 		{"bad node id", "certs node N1", `"N1" is not a node ID`, exits.Usage},
 		{"bad name of a cluster", "certs init --cluster ../x", `"../x" is not a cluster name`, exits.Usage},
-		{"endpoint without a port", "certs client x --endpoints 10.0.0.1", "write host:port", exits.Usage},
+		{"endpoint without a port", "certs client x --endpoints 10.0.0.1", "use host:port", exits.Usage},
 		{"nothing to renew", "certs renew", "DIR is missing", exits.Usage},
 		{"two authorities to use", "certs authority use a b", `unexpected argument "b"`, exits.Usage},
 		{"no authority to replace", "certs authority add --dir /no/such", "to create one: `lockstepd certs init`", exits.Config},

@@ -76,7 +76,7 @@ type pipe struct {
 	principal string
 }
 
-func (p pipe) Certified() (transport.Peer, error) {
+func (p pipe) CertificatePeer() (transport.Peer, error) {
 	if p.principal == "" {
 		return transport.Peer{}, certs.ErrNoCertificate
 	}

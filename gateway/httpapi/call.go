@@ -26,7 +26,7 @@ type call struct {
 	// body is the whole request body. It is nil for a method with a client stream.
 	body []byte
 	out  writer
-	// charged is the caller whose principal is charged for the request's memory and quota. It stays the same even if it ends first.
+	// charged is the caller whose principal is charged for the request's memory and quota. It is not replaced if it ends early.
 	charged *caller
 	// reserved is the number of bytes currently charged for the request. end releases them.
 	reserved int
@@ -60,7 +60,7 @@ func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.
 	case ctx.Err() != nil: // also an unknown outcome, but a timeout has its own status
 		return nil, context.Cause(ctx)
 	case f.GetAwaitLease() != nil && connect.CodeOf(doubt.Last) == connect.CodeUnauthenticated:
-		return nil, doubt.Last // revoked while waiting: the lease is not claimed, so the engine withdraws it
+		return nil, doubt.Last // revoked while waiting: the engine withdraws a waiting lease once its retries stop
 	default:
 		return nil, problem(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
 			"the request may have taken effect: repeat it unchanged, at any node ("+doubt.Last.Error()+")")

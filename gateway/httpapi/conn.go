@@ -96,7 +96,7 @@ func (cc *clientConn) identify(r *http.Request) (transport.Peer, error) {
 	user, password, basic := r.BasicAuth()
 	// Terraform also sends the password of its state server here. Ignore it.
 	if authorization == "" || basic && isTerraform(r) && !strings.HasPrefix(password, passwords.Prefix) {
-		peer, err := cc.Certified()
+		peer, err := cc.CertificatePeer()
 		if errors.Is(err, certs.ErrNoCertificate) {
 			return peer, unauthenticated("the request has no credentials: present a client certificate, or a password from `lockstep passwords`")
 		} else if err != nil {

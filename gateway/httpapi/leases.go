@@ -54,7 +54,7 @@ func (c *call) acquire(ctx context.Context, m *lockstepv1.LeaseServiceAcquireReq
 // idempotency key.
 func (c *call) leaseFor(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.AcquireLease, error) {
 	key, keyErr := c.idempotencyKey()
-	hold, ttlErr := holdOf(m.TtlMs)
+	hold, ttlErr := parseTTL(m.TtlMs)
 	switch err := cmp.Or(keyErr, ttlErr); {
 	case err != nil:
 		return nil, err
@@ -96,8 +96,8 @@ func modeOf(mode lockstepv1.Mode, permits, of uint32) (lockstepv1.Mode, uint32) 
 	return cmp.Or(mode, lockstepv1.Mode_MODE_EXCLUSIVE), permits
 }
 
-// holdOf validates a TTL and converts it to a duration. It returns 0 if the TTL is unset.
-func holdOf(ttlMs *uint32) (time.Duration, error) {
+// parseTTL validates a TTL and converts it to a duration. It returns 0 if the TTL is unset.
+func parseTTL(ttlMs *uint32) (time.Duration, error) {
 	if ttlMs == nil {
 		return 0, nil
 	}
@@ -121,7 +121,7 @@ func (c *call) idempotencyKey() ([]byte, error) {
 	return sum[:minKey], nil
 }
 
-// claim repeats a request until the lease is granted. Each repetition keeps the lease's place in the queue, so the engine
+// claim repeats a request until the lease is granted. Each retry keeps the lease's place in the queue, so the engine
 // withdraws the request if the client or this node goes away. waited is the log time between the first answer and the last.
 func (c *call) claim(ctx context.Context, request *lockstepv1.AcquireLease) (lease *lockstepv1.Leased, waited time.Duration, err error) {
 	var first *lockstepv1.Leased
@@ -181,7 +181,7 @@ func additionalLocks(lease *lockstepv1.Leased) (locks []*lockstepv1.LeasedLock) 
 // extend implements LeaseService.Extend.
 func (c *call) extend(ctx context.Context, m *lockstepv1.LeaseServiceExtendRequest) (*lockstepv1.LeaseServiceExtendResponse, error) {
 	key, keyErr := c.idempotencyKey()
-	hold, ttlErr := holdOf(m.TtlMs)
+	hold, ttlErr := parseTTL(m.TtlMs)
 	if err := cmp.Or(keyErr, ttlErr); err != nil {
 		return nil, err
 	}

@@ -50,8 +50,8 @@ type Node interface {
 // Conn is a connection after its TLS handshake. *secure.GatewayConn implements it.
 type Conn interface {
 	net.Conn
-	// Certified returns the identity in the client's certificate, or an error of package certs.
-	Certified() (transport.Peer, error)
+	// CertificatePeer returns the identity in the client's certificate, or an error from package certs.
+	CertificatePeer() (transport.Peer, error)
 	// MarkAuthenticated lifts the limits for unauthenticated connections.
 	MarkAuthenticated()
 	// Report logs that the client was rejected.
@@ -60,7 +60,7 @@ type Conn interface {
 
 // Config configures a Server.
 type Config struct {
-	// Origins lists the web pages that may send requests, such as "https://tools.example.com". Empty: none may.
+	// Origins lists the web pages that may send requests, such as "https://tools.example.com". If empty, none may.
 	Origins []string
 }
 

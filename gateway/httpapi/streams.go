@@ -79,7 +79,7 @@ func follow(ctx context.Context, dedicated *serve.Caller, s session, send sender
 			return err
 		}
 		if next.GetInterrupted() {
-			return errors.New("another stream follows the session")
+			return errors.New("another stream is following the session")
 		}
 		over = slices.ContainsFunc(next.GetEvents(), func(ev *lockstepv1.Event) bool {
 			return ev.GetKind() == lockstepv1.EventKind_EVENT_KIND_SESSION_GONE || ev.GetKind() == lockstepv1.EventKind_EVENT_KIND_SESSION_TAKEN_OVER

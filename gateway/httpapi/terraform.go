@@ -67,7 +67,7 @@ func terraform(w http.ResponseWriter, r *http.Request) {
 
 // lockState acquires the lock without waiting and without a TTL. It returns a *lockedError if someone else holds it.
 func (c *call) lockState(path string, info lockInfo) error {
-	secret := serve.OwnSecret + rand.Text()
+	secret := serve.ScopedPrefix + rand.Text()
 	value, err := json.Marshal(stateLock{lockInfo: info, Secret: secret})
 	if err != nil {
 		return invalid("the description of the lock is malformed: %v", err)
@@ -76,7 +76,7 @@ func (c *call) lockState(path string, info lockInfo) error {
 		Secret: []byte(secret), Label: c.label("Terraform of " + info.Who), Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, Data: value,
 	})
 	if reasonOf(err) != lockstepv1.Reason_REASON_HELD {
-		return err // a lease of unknown outcome must not be withdrawn: a repetition may have adopted it
+		return err // a lease of unknown outcome must not be withdrawn: a retry may have adopted it
 	}
 	holder, err := c.stateHolder(path)
 	if err != nil {
@@ -95,7 +95,7 @@ func (c *call) lockState(path string, info lockInfo) error {
 func (c *call) unlockState(path, id string) error {
 	holder, err := c.stateHolder(path)
 	switch {
-	case err != nil || holder.token == 0: // a repetition finds the lock free
+	case err != nil || holder.token == 0: // a retry finds the lock free
 		return err
 	case holder.Secret == "" || id != "" && id != holder.ID:
 		return &lockedError{holder.lockInfo}
@@ -130,7 +130,7 @@ func (c *call) stateHolder(path string) (holder stateLock, err error) {
 	answer, err := c.ask(c, frameOf(&lockstepv1.Explain{Path: path, Limit: 1}))
 	lock := answer.GetExplanation().GetLock()
 	value := lock.GetValue()
-	if value.GetGrant() != 0 && json.Unmarshal(value.GetData(), &holder) == nil && strings.HasPrefix(holder.Secret, serve.OwnSecret) {
+	if value.GetGrant() != 0 && json.Unmarshal(value.GetData(), &holder) == nil && strings.HasPrefix(holder.Secret, serve.ScopedPrefix) {
 		holder.token, holder.Path = value.GetGrant(), cmp.Or(holder.Path, path)
 		return holder, nil
 	}

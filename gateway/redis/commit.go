@@ -66,7 +66,7 @@ func (c *conn) transact(calls []call) (n int, err error) {
 		}
 		answer, err := c.submit(len(calls) == 1, deadline)
 		switch {
-		case errors.Is(err, errNoRight) && t.usedCache(): // a script may have built the path from a value that is now gone or hidden
+		case errors.Is(err, errNoPerm) && t.usedCache(): // a script may have built the path from a value that is now gone or hidden
 			t.phase = guessFree
 		case err != nil:
 			return n, err

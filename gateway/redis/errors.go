@@ -20,16 +20,16 @@ var (
 	errBusy        = errors.New("TRYAGAIN your principal's scripts have used up its share of this node, and the command was not executed")
 	errAfterToken  = errors.New("ERR call LOCKSTEP.TOKEN last: a script must not write or fail after reading the token of a new key")
 
-	errSyntax    = errors.New("ERR syntax error")
-	errInteger   = errors.New("ERR value is not an integer or out of range")
-	errNoAuth    = errors.New("NOAUTH Authentication required. Log in with a password from `lockstep passwords issue`")
-	errNoRight   = errors.New("NOPERM")
-	errNoScript  = errors.New("NOSCRIPT No matching script. Please use EVAL")
-	errLongValue = fmt.Errorf("ERR the value has more than %d bytes: %s", engine.MaxValueBytes, onlyLocks)
-	errManyKeys  = fmt.Errorf("ERR a command, a script or a transaction may use at most %d keys: %s", engine.MaxLocksAtOnce, onlyLocks)
-	errManySteps = fmt.Errorf("ERR this transaction takes too many steps: %s", onlyLocks)
-	errContended = errors.New("TRYAGAIN others keep changing these keys, and the command was not executed: try again")
-	errTokenLost = errors.New("ERR the keys were changed, but the token is not known: a new key is already gone, " +
+	errSyntax       = errors.New("ERR syntax error")
+	errInteger      = errors.New("ERR value is not an integer or out of range")
+	errNoAuth       = errors.New("NOAUTH Authentication required. Log in with a password from `lockstep passwords issue`")
+	errNoPerm       = errors.New("NOPERM")
+	errNoScript     = errors.New("NOSCRIPT No matching script. Please use EVAL")
+	errValueTooLong = fmt.Errorf("ERR the value has more than %d bytes: %s", engine.MaxValueBytes, onlyLocks)
+	errTooManyKeys  = fmt.Errorf("ERR a command, a script or a transaction may use at most %d keys: %s", engine.MaxLocksAtOnce, onlyLocks)
+	errTooManySteps = fmt.Errorf("ERR this transaction takes too many steps: %s", onlyLocks)
+	errContended    = errors.New("TRYAGAIN others keep changing these keys, and the command was not executed: try again")
+	errTokenLost    = errors.New("ERR the keys were changed, but the token is not known: a new key is already gone, " +
 		"or the script's changes depend on the token. Take the lock again")
 	// errInDoubt and errNoLeader are the prefixes for requests that ran out of time. More clients retry after LOADING than after
 	// TRYAGAIN, so LOADING is used only when a retry is safe.
@@ -58,9 +58,9 @@ func errRefused(r *lockstepv1.Refusal) error {
 	case reason == lockstepv1.Reason_REASON_FORBIDDEN && strings.HasPrefix(r.GetLimit(), "force "):
 		return errors.New("NOPERM the key belongs to another principal, and " + r.GetDetail())
 	case reason == lockstepv1.Reason_REASON_FORBIDDEN:
-		return fmt.Errorf("%w %s", errNoRight, r.GetDetail())
+		return fmt.Errorf("%w %s", errNoPerm, r.GetDetail())
 	case reason == lockstepv1.Reason_REASON_HELD:
-		return errors.New("ERR the key cannot get another value, because a client of another protocol waits for its lock: delete the key")
+		return errors.New("ERR the key cannot be overwritten while a client of another protocol is waiting for its lock: delete the key")
 	case reason == lockstepv1.Reason_REASON_LEASE_ENDED:
 		return errors.New("ERR the key has expired, or the cluster was restored: stop the work, and delete the key")
 	default:

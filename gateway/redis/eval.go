@@ -103,7 +103,7 @@ func (t *txn) fromScript(c call) reply {
 	case c.onKeys == nil:
 		return failure(errNotInScript)
 	case len(c.args) > 1+2*engine.MaxLocksAtOnce: // the step limit cannot interrupt a command
-		return failure(errManyKeys)
+		return failure(errTooManyKeys)
 	case c.writes && t.noWrites:
 		return failure(errors.New("ERR Write commands are not allowed from read-only scripts"))
 	case c.writes && t.script == scriptSealed:

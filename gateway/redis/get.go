@@ -10,7 +10,7 @@ func get(t *txn, args []string) (reply, error) { return t.key(args[1]).get(), ni
 
 func getMany(t *txn, args []string) (reply, error) {
 	if len(args)-1 > engine.MaxLocksAtOnce { // even if they are all the same key
-		return null, errManyKeys
+		return null, errTooManyKeys
 	}
 	values := make([]reply, len(args)-1)
 	for i, name := range args[1:] {

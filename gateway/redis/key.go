@@ -37,11 +37,11 @@ type key struct {
 	action lockstepv1.KeyAction
 	data   string
 	hold   time.Duration
-	// forced is set if the key is deleted or replaced without a look at its value. Its grant then counts as broken, not released.
+	// forced is set if the key is deleted or replaced without comparing its value. That counts as a forced release.
 	forced bool
 	// compared is set if the current command has read the value.
 	compared bool
-	// creations counts how often this run has created the key; see undoesAGrant.
+	// creations counts how often this run has created the key; see undoesGrant.
 	creations int
 	// tokenRead is set if the current command has read the token of the new key. It must not delete the key afterwards.
 	tokenRead bool
@@ -85,7 +85,7 @@ func (k *key) has(value string) bool { return k.get().Text == value && k.exists(
 func (k *key) set(value string, d time.Duration) error {
 	switch {
 	case len(value) > engine.MaxValueBytes:
-		return errLongValue
+		return errValueTooLong
 	case k.exists() && k.value() == value:
 		return k.expire(d)
 	}

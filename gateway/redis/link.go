@@ -174,7 +174,7 @@ func (c *conn) notExecuted(err error, retryable bool) error {
 	}
 }
 
-// causeOf explains an error of the node to a Redis client.
+// causeOf explains an error from the node to a Redis client.
 func causeOf(err error) string {
 	if refusal, refused := errors.AsType[*serve.RefusalError](err); refused {
 		return refusal.Error()

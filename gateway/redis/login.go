@@ -38,7 +38,7 @@ func (l *login) reserve(bytes int) error {
 
 // autoLogIn logs in a client that needs no password: by its certificate, or as the anonymous principal.
 func (c *conn) autoLogIn() {
-	peer, err := c.socket.Certified()
+	peer, err := c.socket.CertificatePeer()
 	switch anonymous := c.server.cfg.Anonymous; {
 	case errors.Is(err, certs.ErrNoCertificate) && anonymous == "":
 		c.authErr = errNoAuth
@@ -107,7 +107,7 @@ func (c *conn) authenticate(user, password string) error {
 	return nil
 }
 
-// notAdmitted translates an error of Authenticate or Admit. refused is the error prefix for wrong credentials.
+// notAdmitted translates an error from Authenticate or Admit. refused is the error prefix for wrong credentials.
 func (c *conn) notAdmitted(refused string, err error) error {
 	p := serve.ProblemOf(err)
 	if p.GetCode() == lockstepv1.Code_CODE_NOT_PERMITTED {
@@ -118,7 +118,7 @@ func (c *conn) notAdmitted(refused string, err error) error {
 		}
 		return fmt.Errorf("%s %s", refused, p.GetDetail())
 	}
-	c.closing = true // the next commands would get NOAUTH, which no client repeats
+	c.closing = true // the next commands would get NOAUTH, which no client retries
 	if p.GetCode() == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED {
 		return fmt.Errorf("ERR max number of clients reached: %s", p.GetDetail())
 	}
@@ -142,8 +142,8 @@ func (c *conn) logIn(peer transport.Peer) error {
 		own.Close()
 		return err
 	}
-	lasts, cancel := own.Context(context.Background())
-	stop := context.AfterFunc(lasts, c.interrupt)
+	ctx, cancel := own.Context(context.Background())
+	stop := context.AfterFunc(ctx, c.interrupt)
 	next.release = func() { stop(); cancel() }
 	next.sender.link = c.server.links.join(peer)
 	c.logOut()

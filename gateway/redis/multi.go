@@ -97,7 +97,7 @@ func (m *multi) run(t *txn, _ []string) (reply, error) {
 	replies := make([]reply, len(m.queued))
 	for i, c := range m.queued {
 		if t.steps > maxExecSteps {
-			return null, errManySteps
+			return null, errTooManySteps
 		}
 		replies[i] = t.nested(c)
 		if t.limitErr != nil {
@@ -128,7 +128,7 @@ func (c *conn) watch(args []string) (reply, error) {
 			}
 		}
 		if len(m.watched)+len(more) > engine.MaxLocksAtOnce {
-			return null, errManyKeys
+			return null, errTooManyKeys
 		}
 		return ok, nil
 	})

@@ -90,7 +90,7 @@ func (c *conn) script(args []string) (reply, error) {
 		_, err := c.shareScript(&lockstepv1.ShareScript{Forget: true})
 		return ok, err
 	case is(args[1], "kill"):
-		return null, errors.New("NOTBUSY scripts end by themselves within milliseconds")
+		return null, errors.New("NOTBUSY scripts finish on their own within milliseconds")
 	case is(args[1], "load"), is(args[1], "exists"):
 		return null, errArity("script|" + args[1])
 	}

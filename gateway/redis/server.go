@@ -30,8 +30,8 @@ type Node interface {
 // *secure.GatewayConn implements it.
 type Conn interface {
 	net.Conn
-	// Certified returns the identity in the client's certificate, or an error of package certs.
-	Certified() (transport.Peer, error)
+	// CertificatePeer returns the identity in the client's certificate, or an error from package certs.
+	CertificatePeer() (transport.Peer, error)
 	// MarkAuthenticated lifts the limits for unauthenticated connections.
 	MarkAuthenticated()
 	// Report logs that the client was rejected.

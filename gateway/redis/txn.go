@@ -33,7 +33,7 @@ const (
 	scriptSealed
 )
 
-// batching says whether the current command can share its transaction with other commands of a pipeline. It only rises
+// batching says whether the current command can share its transaction with other commands of a pipeline. It only increases
 // while a command runs.
 type batching uint8
 
@@ -47,7 +47,7 @@ const (
 )
 
 // txn is an optimistic transaction. It runs commands on assumed states of keys, and collects their changes and replies.
-// A run has no effect on the cluster, so it can be repeated. conn.transact has the assumptions checked, and commits.
+// A run has no effect on the cluster, so it can be repeated. conn.transact validates the assumptions, and commits.
 type txn struct {
 	conn  *conn
 	phase phase
@@ -107,7 +107,7 @@ func (t *txn) run(calls []call) {
 		t.commandState = commandState{before: append(t.before[:0], t.keys...)}
 		usedPlaceholder := t.usedPlaceholder
 		r, err := c.onKeys(t, c.args)
-		if i > 0 && (t.batching == batchAlone || t.undoesAGrant()) {
+		if i > 0 && (t.batching == batchAlone || t.undoesGrant()) {
 			t.keys = append(t.keys[:0], t.before...)
 			t.usedPlaceholder = usedPlaceholder
 			return
@@ -134,7 +134,7 @@ func (t *txn) full() bool {
 	if t.phase == replayTokens { // it must cover all committed commands
 		return false
 	}
-	return t.batching != batchAnywhere || t.steps > stepsPerKey*max(1, len(t.keys)) // one request pays for no more steps
+	return t.batching != batchAnywhere || t.steps > stepsPerKey*max(1, len(t.keys)) // the most that one request's credit covers
 }
 
 // exceed makes the current command fail because it has reached a limit.
@@ -143,9 +143,9 @@ func (t *txn) exceed(limit error) {
 	t.batching = batchAlone
 }
 
-// undoesAGrant reports whether the current command has deleted or replaced a key that an earlier command created. Only the net
+// undoesGrant reports whether the current command has deleted or replaced a key that an earlier command created. Only the net
 // change is committed, so the earlier command would report a lock that was never granted.
-func (t *txn) undoesAGrant() bool {
+func (t *txn) undoesGrant() bool {
 	for i := range t.before {
 		if t.before[i].action == put && (t.keys[i].action != put || t.keys[i].creations != t.before[i].creations) {
 			return true
@@ -207,7 +207,7 @@ func (t *txn) keyAt(path string) *key {
 		return k
 	}
 	if len(t.keys) == engine.MaxLocksAtOnce {
-		t.exceed(errManyKeys)
+		t.exceed(errTooManyKeys)
 		return new(key)
 	}
 	next := key{path: path}

@@ -52,7 +52,7 @@ func Parse(name string, data []byte) (*Clusters, error) {
 		return nil, err
 	}
 	if root == nil || root.Tag == "!!null" {
-		return nil, &Error{File: name, Detail: "the file names no cluster: add one with `lockstep config add`, or remove the file"}
+		return nil, &Error{File: name, Detail: "the file defines no clusters: add one with `lockstep config add`, or remove the file"}
 	}
 	if node := value(root, "node"); node != nil && node.Value != "" && root.Kind == yaml.MappingNode { // copied from a node's machine
 		return nil, &Error{File: name, Detail: "this is the configuration of node " + node.Value + ", not of a client: write one with " +
@@ -171,7 +171,7 @@ func (r *reader) endpoints(key string, value *yaml.Node) []string {
 func CheckAddress(address string) error {
 	_, port, err := net.SplitHostPort(address)
 	if number, addError := strconv.ParseUint(port, 10, 16); err != nil || addError != nil || number == 0 {
-		return fmt.Errorf("%q is not an address: write host:port, such as 10.0.0.1:7411", address)
+		return fmt.Errorf("%q is not an address: use host:port, such as 10.0.0.1:7411", address)
 	}
 	return nil
 }

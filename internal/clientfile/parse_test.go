@@ -48,8 +48,8 @@ func TestRefusesBadFiles(t *testing.T) {
 	cluster := func(options string) string { return "clusters:\n  a:\n" + options }
 	const files = "    ca: x\n    cert: x\n    key: x\n"
 	for _, c := range []struct{ name, file, want string }{
-		{"empty", "", "f.yaml: the file names no cluster"},
-		{"only comments", "# soon\n", "f.yaml: the file names no cluster"},
+		{"empty", "", "f.yaml: the file defines no clusters"},
+		{"only comments", "# soon\n", "f.yaml: the file defines no clusters"},
 		{"two documents", "default: a\n---\ndefault: b\n", "f.yaml has more than one document"},
 		{"not YAML", "clusters: [\n", "f.yaml is not YAML"},
 		{"list at the top", "- a\n", "f.yaml:1: write `name: value`"},
@@ -70,7 +70,7 @@ func TestRefusesBadFiles(t *testing.T) {
 		{"endpoints as a value", cluster("    endpoints: a:1,b:1\n" + files), "f.yaml:3: clusters.a.endpoints: write a list"},
 		{
 			"endpoint without a port", cluster("    endpoints:\n      - a:1\n      - b\n" + files),
-			`f.yaml:5: clusters.a.endpoints: "b" is not an address: write host:port`,
+			`f.yaml:5: clusters.a.endpoints: "b" is not an address: use host:port`,
 		},
 		{"endpoint as a mapping", cluster("    endpoints: [{a: 1}]\n" + files), "f.yaml:3: clusters.a.endpoints: needs a single value"},
 		{"two defaults", "default: [a, b]\n", "f.yaml:1: default: needs a single value"},

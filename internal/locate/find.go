@@ -56,9 +56,9 @@ func Given(r Request) (*Found, error) {
 	}
 	switch {
 	case len(f.found.Endpoints) == 0:
-		return nil, fmt.Errorf("there are no endpoints: name nodes with --endpoints or %s", EnvEndpoints)
+		return nil, fmt.Errorf("there are no endpoints: specify nodes with --endpoints or %s", EnvEndpoints)
 	case !f.hasCertificates():
-		return nil, fmt.Errorf("there are no certificates: name them with --ca, --cert and --key, or %s, %s and %s", EnvCA, EnvCert, EnvKey)
+		return nil, fmt.Errorf("there are no certificates: specify them with --ca, --cert and --key, or %s, %s and %s", EnvCA, EnvCert, EnvKey)
 	}
 	return f.checked()
 }
@@ -190,12 +190,12 @@ func (f *finder) files() error {
 func (f *finder) development() error {
 	ca := filepath.Join(DefaultDataDir, "client", fileCA)
 	if _, err := os.Stat(ca); len(f.found.Endpoints) > 0 && errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("no certificates: name them by option, by %s, %s and %s, or in %s (`lockstep config add`); there is no %s",
+		return fmt.Errorf("no certificates: specify them by flag, by %s, %s and %s, or in %s (`lockstep config add`); there is no %s",
 			EnvCA, EnvCert, EnvKey, filesToWrite(), ca)
 	}
 	err := f.directory(DefaultDataDir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: name its nodes in %s (`lockstep config add`), or start one with `lockstepd dev` and name its data directory (%s)",
+		return fmt.Errorf("%w: list its nodes in %s (`lockstep config add`), or start one with `lockstepd dev` and pass its data directory (%s)",
 			ErrUnknown, filesToWrite(), EnvData)
 	}
 	return err
@@ -250,7 +250,7 @@ func (f *finder) certificateFiles(ca, cert, key string) error {
 			if ca+cert+key != "" {
 				missing = []string{"--ca", "--cert", "--key"}[i] + " is missing, and " + missing
 			}
-			return fmt.Errorf("authority %q, certificate %q, key %q: name all three files, or none: %s",
+			return fmt.Errorf("authority %q, certificate %q, key %q: specify all three files, or none: %s",
 				cmp.Or(ca, os.Getenv(EnvCA)), cmp.Or(cert, os.Getenv(EnvCert)), cmp.Or(key, os.Getenv(EnvKey)), missing)
 		}
 	}
@@ -285,7 +285,7 @@ func (f *finder) directory(dir string) error {
 		}
 		endpoints := clean(strings.FieldsFunc(string(data), func(r rune) bool { return r == '\n' || r == ',' }))
 		if len(endpoints) == 0 {
-			return fmt.Errorf("%s names no endpoint", file)
+			return fmt.Errorf("%s lists no endpoints", file)
 		}
 		f.endpoints(endpoints, dir)
 		f.found.DataDir = filepath.Dir(dir)

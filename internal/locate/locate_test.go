@@ -175,9 +175,9 @@ func TestSaysWhatIsMissing(t *testing.T) {
 		request    Request
 		want       string
 	}{
-		{name: "nothing", want: "no cluster is known: name its nodes in /etc/lockstep/client.yaml or "},
-		{name: "no certificates", request: Request{Endpoints: []string{"a:1"}}, want: "no certificates: name them"},
-		{name: "only a certificate", variables: map[string]string{EnvCert: "x"}, want: "name all three files, or none: LOCKSTEP_CA is not set"},
+		{name: "nothing", want: "no cluster is known: list its nodes in /etc/lockstep/client.yaml or "},
+		{name: "no certificates", request: Request{Endpoints: []string{"a:1"}}, want: "no certificates: specify them"},
+		{name: "only a certificate", variables: map[string]string{EnvCert: "x"}, want: "all three files, or none: LOCKSTEP_CA is not set"},
 		{name: "only a certificate, by flag", request: Request{Cert: "x"}, file: fromSystem, want: "--ca is missing, and LOCKSTEP_CA is not set"},
 		{
 			name: "unknown cluster", file: fromSystem, request: Request{Cluster: "order"},
@@ -193,7 +193,7 @@ func TestSaysWhatIsMissing(t *testing.T) {
 		},
 		{
 			name: "no port", request: Request{Endpoints: []string{"a:1", "b"}, HasCertificates: true},
-			want: `"b" is not an address: write host:port, such as 10.0.0.1:7411`,
+			want: `"b" is not an address: use host:port, such as 10.0.0.1:7411`,
 		},
 		{
 			name: "port out of range", variables: map[string]string{EnvEndpoints: "a:65536"},

@@ -38,14 +38,14 @@ func (c *checker) redis() {
 	c.address("redis.listen", r.Listen)
 	c.check("redis.listen", !samePort(r.Listen, l.Listen), "uses the same port as listen: choose another one, such as 6379")
 	c.check("redis.listen", !samePort(r.Listen, l.Admin.Listen), "uses the same port as admin.listen: choose another one, such as 6379")
-	c.check("redis.databases", r.Databases >= 1 && r.Databases <= MaxDatabases, "%d is not within 1 to %d", r.Databases, MaxDatabases)
+	c.check("redis.databases", r.Databases >= 1 && r.Databases <= MaxDatabases, "%d is outside the range 1 to %d", r.Databases, MaxDatabases)
 	if r.Anonymous == "" {
 		return
 	}
 	c.verdict("redis.anonymous", certs.CheckPrincipal(r.Anonymous))
 	// Whoever writes "anonymous: false" must not get an open port.
 	c.check("redis.anonymous", !switchWord.MatchString(r.Anonymous),
-		"is not a Boolean option: name a principal, such as redis, or leave it out so that clients must log in")
+		"is not a Boolean option: specify a principal, such as redis, or leave it out so that clients must log in")
 	c.check("redis.anonymous", loopback(r.Listen) || len(r.From) > 0,
 		"anyone who reaches %s would act as %q: list the networks that may connect in redis.from, "+
 			"or leave it out and use `lockstep passwords issue`", r.Listen, r.Anonymous)
@@ -64,7 +64,7 @@ func (v *networks) Set(s string) error {
 			network, err = address.Prefix(address.BitLen())
 		}
 		if err != nil {
-			return fmt.Errorf("%q is not a network: write it like 10.0.0.0/8 or 10.0.0.7", part)
+			return fmt.Errorf("%q is not a network: use a value such as 10.0.0.0/8 or 10.0.0.7", part)
 		}
 		read = append(read, network)
 	}

@@ -52,7 +52,7 @@ func checkName(text, what string) error {
 func CheckAddress(address string) error {
 	_, port, err := net.SplitHostPort(address)
 	if err != nil || port == "" || strings.ContainsAny(address, "#+") {
-		return fmt.Errorf("%q is not an address: write host:port", address)
+		return fmt.Errorf("%q is not an address: use host:port", address)
 	}
 	if n, err := net.LookupPort("udp", port); err != nil || n == 0 {
 		return fmt.Errorf("%q has no valid port", address)
@@ -73,19 +73,20 @@ func (l *Loaded) Validate() error {
 	c.raft()
 	c.redis()
 	for _, text := range l.HTTP.Origins {
-		c.check("http.origins", origin.MatchString(text), "%q is not an origin: write https://HOST or https://HOST:PORT, in lowercase", text)
+		c.check("http.origins", origin.MatchString(text), "%q is not an origin: use https://HOST or https://HOST:PORT, in lowercase", text)
 	}
 	c.check("disk.segment-size", l.Disk.SegmentSize >= 64<<10 && l.Disk.SegmentSize <= 1<<30,
-		"%v is not within 64KiB to 1GiB", &l.Disk.SegmentSize)
+		"%v is outside the range 64KiB to 1GiB", &l.Disk.SegmentSize)
 	c.check("audit.size", l.Audit.Size == 0 || l.Audit.Size >= MinAudit,
 		"%v is too small: want at least %v, or 0B for no audit log", &l.Audit.Size, new(MinAudit))
 	c.check("audit.keep", l.Audit.Keep >= time.Hour, "%v is shorter than 1h; to have no audit log, set audit.size to 0B", l.Audit.Keep)
 	c.check("backup.every", l.Backup.Every >= MinBackupEvery, "%v is below %v", l.Backup.Every, MinBackupEvery)
 	c.check("backup.keep", l.Backup.Keep >= 1, "%d is below 1", l.Backup.Keep)
 	c.check("sessions.lengthening", l.Sessions.Lengthening >= 1 && l.Sessions.Lengthening <= expiry.MaxLengthening,
-		"%d is not within 1 to %d", l.Sessions.Lengthening, expiry.MaxLengthening)
-	c.check("form.after", l.Form.After >= 0 && l.Form.After <= MaxFormAfter, "%v is not within 0 to %v", l.Form.After, MaxFormAfter)
-	c.check("stop.timeout", l.Stop.Timeout > 0 && l.Stop.Timeout <= MaxStopTimeout, "%v is not within 0 to %v", l.Stop.Timeout, MaxStopTimeout)
+		"%d is outside the range 1 to %d", l.Sessions.Lengthening, expiry.MaxLengthening)
+	c.check("form.after", l.Form.After >= 0 && l.Form.After <= MaxFormAfter, "%v is outside the range 0 to %v", l.Form.After, MaxFormAfter)
+	c.check("stop.timeout", l.Stop.Timeout > 0 && l.Stop.Timeout <= MaxStopTimeout,
+		"%v is outside the range 0 to %v", l.Stop.Timeout, MaxStopTimeout)
 	return errors.Join(c.problems...)
 }
 
@@ -185,7 +186,7 @@ func (c *checker) files() {
 func (c *checker) raft() {
 	r := c.loaded.Raft
 	timeout := func(key string, d time.Duration) {
-		c.check(key, d >= MinTimeout && d <= MaxTimeout, "%v is not within %v to %v", d, MinTimeout, MaxTimeout)
+		c.check(key, d >= MinTimeout && d <= MaxTimeout, "%v is outside the range %v to %v", d, MinTimeout, MaxTimeout)
 	}
 	timeout("raft.heartbeat-timeout", r.HeartbeatTimeout)
 	timeout("raft.election-timeout", r.ElectionTimeout)
@@ -195,12 +196,12 @@ func (c *checker) raft() {
 	c.check("raft.leader-lease", r.LeaderLease <= r.HeartbeatTimeout,
 		"%v is longer than raft.heartbeat-timeout, %v", r.LeaderLease, r.HeartbeatTimeout)
 	c.check("raft.commit-timeout", r.CommitTimeout >= time.Millisecond && r.CommitTimeout <= r.HeartbeatTimeout,
-		"%v is not within 1ms to raft.heartbeat-timeout", r.CommitTimeout)
+		"%v is outside the range 1ms to raft.heartbeat-timeout", r.CommitTimeout)
 	c.check("raft.snapshot-threshold", r.SnapshotThreshold >= 1, "must be at least 1")
 	c.check("raft.snapshot-interval", r.SnapshotInterval >= time.Second, "%v is shorter than 1s", r.SnapshotInterval)
 	c.check("raft.trailing-logs", r.TrailingLogs >= 1, "must be at least 1")
 	c.check("raft.write-deadline", r.WriteDeadline >= time.Second && r.WriteDeadline <= 10*time.Minute,
-		"%v is not within 1s to 10m", r.WriteDeadline)
+		"%v is outside the range 1s to 10m", r.WriteDeadline)
 }
 
 // Explain returns the effective configuration, one option per line, with the origin of each value.

@@ -34,7 +34,7 @@ func (v *duration) Set(s string) error {
 		if _, bare := strconv.ParseFloat(s, 64); bare == nil {
 			return fmt.Errorf("%q has no unit: write %sms or %ss", s, s, s)
 		}
-		return fmt.Errorf("%q is not a duration: write it like 750ms, 10s or 1h30m", s)
+		return fmt.Errorf("%q is not a duration: use a value such as 750ms, 10s or 1h30m", s)
 	}
 	*v = duration(d)
 	return nil
@@ -77,7 +77,7 @@ func (v *Bytes) Set(s string) error {
 		*v = Bytes(n * u.size)
 		return nil
 	}
-	return fmt.Errorf("%q is not a size: write it like 16MiB or 1GiB", s)
+	return fmt.Errorf("%q is not a size: use a value such as 16MiB or 1GiB", s)
 }
 
 // String formats the size in the largest unit that gives a whole number.

@@ -44,6 +44,6 @@ func (c Config) Validate() error {
 	refuse(c.Identity.Cluster == "", "Identity.Cluster is empty")
 	refuse(c.Identity.Node == "", "Identity.Node is empty")
 	refuse(c.SegmentSize < minSegment || c.SegmentSize > maxSegment,
-		"SegmentSize %d is not within %d..%d", c.SegmentSize, minSegment, maxSegment)
+		"SegmentSize %d is outside the range %d..%d", c.SegmentSize, minSegment, maxSegment)
 	return errors.Join(problems...)
 }

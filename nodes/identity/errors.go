@@ -5,7 +5,7 @@ import (
 )
 
 // ErrOutdated is returned by Open, and given to Halt, for a disk that was found to be an old copy.
-var ErrOutdated = errors.New("identity: the disk must not be used any more")
+var ErrOutdated = errors.New("identity: the disk must no longer be used")
 
 // errNoIdentity is returned by Open for a disk with a log but no identity. Every disk gets its identity before its first entry.
 var errNoIdentity = errors.New("identity: the disk has a log, but its identity is missing: " +

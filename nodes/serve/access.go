@@ -11,7 +11,7 @@ import (
 	"lockstep/transport"
 )
 
-// Operators decides what depends on this node's configuration and on the other nodes. *nodes.Node
+// Operators makes the access decisions that depend on this node's configuration and on the other nodes. *nodes.Node
 // implements it.
 type Operators interface {
 	// Operator reports whether a principal may change members, rights and quotas.
@@ -19,8 +19,8 @@ type Operators interface {
 	// CertificatesRevoked is called when the access control list revokes certificates. It must return
 	// quickly.
 	CertificatesRevoked()
-	// CutsOff returns why members would lose contact to the cluster if these certificates were revoked, or "".
-	CutsOff(ctx context.Context, list *rights.List) string
+	// WouldCutOff returns why members would lose contact with the cluster if these certificates were revoked, or "".
+	WouldCutOff(ctx context.Context, list *rights.List) string
 }
 
 // noteACL caches the access control list, so that readers need not lock the replica.
@@ -54,7 +54,7 @@ func (s *Server) ACL() *rights.List {
 	return nil
 }
 
-// Revoked returns why a certificate or a password is not accepted any more, or "".
+// Revoked returns why a certificate or a password is no longer accepted, or "".
 func (s *Server) Revoked(peer transport.Peer) string {
 	list := s.ACL()
 	if id, presented := passwordOf(peer); presented {

@@ -77,7 +77,7 @@ func (q *request) mayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSe
 		return &engine.Refused{Reason: engine.ReasonNotYours, Detail: "the secret or the principal does not match the session"}
 	case s.State == engine.SessionExpired:
 		return &engine.Refused{
-			Reason: engine.ReasonSessionExpired, Detail: "the session is over, and what it held is being freed; open a new one",
+			Reason: engine.ReasonSessionExpired, Detail: "the session has ended, and its locks are being released; open a new one",
 		}
 	case b.GetIncarnation() < s.Incarnation:
 		return &engine.Refused{

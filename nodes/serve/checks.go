@@ -46,7 +46,7 @@ func checkRulesPath(after string) string {
 
 func checkSession(id uint64) string {
 	if id == 0 {
-		return "no session is given"
+		return "no session was specified"
 	}
 	return ""
 }

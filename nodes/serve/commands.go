@@ -31,9 +31,9 @@ func (q *request) translate() engine.Command {
 	return c
 }
 
-// byEngine answers with the engine's result for the request's command. The engine recognises a repeated command by its
+// runCommand answers with the engine's result for the request's command. The engine recognises a repeated command by its
 // session and sequence, and returns the first result again.
-func byEngine(q *request) {
+func runCommand(q *request) {
 	if errors.Is(q.propose(), propose.ErrFull) {
 		q.pause = pauseAfterRefusal
 	}
@@ -101,7 +101,7 @@ func setACL(q *request) {
 	q.runAsync(func() {
 		c := q.command.(*engine.SetACL)
 		if !c.Sure && len(c.List.Revoked) > 0 {
-			if why := q.server.operators.CutsOff(q.ctx, &c.List); why != "" {
+			if why := q.server.operators.WouldCutOff(q.ctx, &c.List); why != "" {
 				q.refuse(&engine.Refused{Reason: engine.ReasonLockout, Detail: why})
 				return
 			}

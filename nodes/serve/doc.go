@@ -1,6 +1,6 @@
 // Package serve handles client requests. It binds sessions to connections, turns requests into
-// commands and reads, relays requests that need the leader, and sends each session its events. It never
-// decides what the log has to decide.
+// commands and reads, relays requests that need the leader, and sends each session its events. All changes
+// to locks and sessions are decided by the engine, in log order.
 //
 // table.go has one row for each kind of request, and Caller.submit follows that row. A stream of the native protocol calls submit
 // directly (ops.go). A gateway calls Handle, which submits the request and waits for its answer.
@@ -10,4 +10,13 @@
 //
 // A principal, the authenticated identity of a client, is limited in two ways. Its quota is set by operators, and includes a rate of
 // requests. Its share is the fixed part of this node's memory and CPU time that it may use.
+//
+// Other terms:
+//   - A caller is one client's sequence of requests; see Caller.
+//   - A leadership is this node's time as leader in one Raft term.
+//   - A quorum check confirms with a majority that this node is still the leader, as in Raft's ReadIndex.
+//   - A proof is a completed ReadIndex request. It bounds how stale this node's state can be.
+//   - A session's incarnation starts at 1, and increases whenever another process takes the session over.
+//   - A hold is the TTL of a grant. It is measured in log time, which pauses while there is no leader.
+//   - An ops stream carries a client's ordinary requests. Heartbeats have a separate stream, so that they are not delayed.
 package serve

@@ -44,7 +44,7 @@ var (
 	// requests.
 	errSlowReader = errors.New("the client reads too slowly")
 	// errIgnoresRefusals ends the relayed stream of a client that keeps sending too many requests.
-	errIgnoresRefusals = errors.New("the client sends more than it may and ignores the refusals")
+	errIgnoresRefusals = errors.New("the client keeps exceeding its limits and ignores the refusals")
 	// errRelayEnded ends the writer to the leader when the relay ends.
 	errRelayEnded = errors.New("the relay has ended")
 	// errLeadershipOver means that the leadership ended while a read was prepared. It also ends the callers of a leadership.

@@ -21,7 +21,7 @@ type freshness struct {
 	mu    sync.Mutex
 	since instant // zero: no proof yet
 	index uint64
-	// recovered is set once the node has the state that it had before it was started.
+	// recovered is set once the node has the state that it had before its restart.
 	recovered atomic.Bool
 }
 
@@ -34,7 +34,7 @@ type instant struct {
 
 func (s *Server) now() instant { return instant{s.clocks.Mono.Now(), s.clocks.Boot()} }
 
-// since returns the time since i, by the clock that shows more.
+// since returns the time since i, by whichever clock has advanced further.
 func (s *Server) since(i instant) time.Duration {
 	return max(s.clocks.Mono.Since(i.mono), s.clocks.Boot()-i.boot)
 }
@@ -63,8 +63,8 @@ func (s *Server) age() (time.Duration, bool) {
 	return s.since(since), true
 }
 
-// Recovered reports whether this node has the state that it had before it was started. Until a leader says which entries
-// of its log are committed, it has only its latest snapshot, and would say that locks are free which are held.
+// Recovered reports whether this node has the state that it had before its restart. Until a leader says which entries
+// of its log are committed, it has only its latest snapshot, and could report held locks as free.
 func (s *Server) Recovered(ctx context.Context) bool {
 	if s.fresh.recovered.Load() {
 		return true
@@ -172,7 +172,7 @@ func (s *Server) runProofs() {
 // proveOnce asks the leader for its read index and waits until this node's state has reached it.
 func (s *Server) proveOnce() (problem string) {
 	since, told := s.now(), make(chan string, 3)
-	timer := s.clocks.Mono.AfterFunc(proofTimeout, func() { told <- "the leader does not answer in time" })
+	timer := s.clocks.Mono.AfterFunc(proofTimeout, func() { told <- "the leader did not respond in time" })
 	defer timer.Stop()
 	s.readIndex(func(index uint64, problem *lockstepv1.Problem) {
 		if problem != nil {

@@ -35,14 +35,14 @@ func checkHeartbeats(f *lockstepv1.ClientFrame) string {
 	return ""
 }
 
-// pings reports whether the request only asks whether this node still runs.
-func (q *request) pings() bool {
+// isPing reports whether the request only checks that this node is alive.
+func (q *request) isPing() bool {
 	return q.row.cost == heartbeatQuota && len(q.frame.GetSendHeartbeats().GetHeartbeats()) == 0
 }
 
 // heartbeats replies when all heartbeats in the request are decided.
 func heartbeats(q *request) {
-	if q.pings() {
+	if q.isPing() {
 		q.reply(heartbeatReply(&lockstepv1.HeartbeatReply{}))
 		return
 	}

@@ -42,7 +42,7 @@ func (q *request) noteIfForbidden(refused *engine.Refused) {
 	}
 	_, path, _ := strings.Cut(refused.Limit, " at ") // the missing right, such as "acquire at /deploy"
 	if !strings.HasPrefix(path, "/") {
-		path = "" // the refusal of another's lease names no lock
+		path = "" // a refusal for another principal's lease has no path
 	}
 	r := audit.Record{
 		Action: audit.Refused, Principal: q.Principal(), Path: cmp.Or(path, q.path), Reason: refused.Detail, Relay: q.conn.key.node,
@@ -53,7 +53,7 @@ func (q *request) noteIfForbidden(refused *engine.Refused) {
 	q.server.note(r)
 }
 
-// listHistory searches the audit logs of all nodes. Each node may miss a part, because it was down.
+// listHistory searches the audit logs of all nodes. Any one log may have gaps from when its node was down.
 func listHistory(q *request) {
 	if err := q.conn.account.Take(share.Searches, 1); err != nil {
 		q.fail(exhausted(err))

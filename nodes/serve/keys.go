@@ -9,15 +9,15 @@ import (
 	"lockstep/nodes/group/leadership"
 )
 
-// Redis clients poll, so most of their attempts fail. The leader proposes only those that its state lets succeed, and of several for
-// one key only the first. It answers the others from a linearizable read. Safety does not depend on this choice: the engine
+// Redis clients poll, so most of their attempts fail. The leader proposes only those that would succeed on its current state, and
+// only one per key at a time. It answers the others from a linearizable read. Safety does not depend on this choice: the engine
 // checks each condition again.
 
 // keysHash returns the hash that identifies a ChangeKeys in the engine. It cannot collide with a lease's, or with that of
 // another principal's request; see leaseHash.
 func (q *request) keysHash() [32]byte {
 	var buf [128]byte
-	own := append(append(append(buf[:0], OwnSecret+"\x00"...), q.Principal()...), 0)
+	own := append(append(append(buf[:0], ScopedPrefix+"\x00"...), q.Principal()...), 0)
 	return hashSecret(append(own, q.frame.GetChangeKeys().GetSecret()...))
 }
 
@@ -96,8 +96,8 @@ func (c *keyChange) afterQuorumCheck() {
 	}
 }
 
-// attempt returns the answer that this node's state has, or a channel that is closed when another change of the keys has its
-// outcome. If it returns neither, it has proposed the command.
+// attempt returns an answer from this node's state, or a channel that is closed when a conflicting change
+// completes. If it returns neither, it has proposed the command.
 func (c *keyChange) attempt() (answer engine.Result, busy <-chan struct{}) {
 	var successors []*keyChange
 	c.server.replica.Locked(func(e *engine.Engine) {
@@ -147,6 +147,6 @@ func (c *keyChange) answerKeys(result engine.Result) {
 // chargeAnswer counts a long answer to a short request towards the principal's quota.
 func (q *request) chargeAnswer(bytes int) {
 	if bytes >= bytesPerRequest {
-		q.server.chargeSearch(q.Principal(), bytes/bytesPerRequest)
+		q.server.chargeWork(q.Principal(), bytes/bytesPerRequest)
 	}
 }

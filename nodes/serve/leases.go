@@ -18,9 +18,9 @@ import (
 const (
 	// maxLeaseSecret is more than maxSecret, because the secrets of leases are often text.
 	maxLeaseSecret = 256
-	// awaitTimeout is how long AwaitLease waits at most. It leaves most of engine.ClaimWithin to a caller that has to find another node.
+	// awaitTimeout is how long AwaitLease waits at most. It is well below engine.ClaimWithin, so a client has time to fail over.
 	awaitTimeout = 4 * time.Second
-	// maxAwaits bounds the requests that wait for one lease. A caller needs one, and leaves one behind with each connection.
+	// maxAwaits bounds the requests that wait for one lease. A client needs one, but each reconnect may orphan another.
 	maxAwaits = 4
 )
 
@@ -38,15 +38,15 @@ func leaseSecret(f *lockstepv1.ClientFrame) []byte {
 	}
 }
 
-// OwnSecret is the prefix of lease secrets that are valid only for the principal that uses them. They need not be kept from others.
-const OwnSecret = "own:"
+// ScopedPrefix is the prefix of lease secrets that are valid only for the principal that uses them. They need not be confidential.
+const ScopedPrefix = "own:"
 
 // leaseHash returns the hash that identifies the request's lease in the engine. An ordinary secret cannot imitate one with
-// OwnSecret, because it would need that prefix, too.
+// ScopedPrefix, because it would need that prefix, too.
 func (q *request) leaseHash() [32]byte {
 	secret := leaseSecret(q.frame)
-	if bytes.HasPrefix(secret, []byte(OwnSecret)) {
-		secret = fmt.Appendf(nil, "%s%q%s", OwnSecret, q.Principal(), secret)
+	if bytes.HasPrefix(secret, []byte(ScopedPrefix)) {
+		secret = fmt.Appendf(nil, "%s%q%s", ScopedPrefix, q.Principal(), secret)
 	}
 	return hashSecret(secret)
 }
@@ -54,7 +54,7 @@ func (q *request) leaseHash() [32]byte {
 func checkLease(f *lockstepv1.ClientFrame) string {
 	n := len(leaseSecret(f))
 	if n == 0 && f.GetAcquireLease() == nil {
-		return "no secret is given: send the one with which the lease was acquired"
+		return "no secret was provided: send the one used to acquire the lease"
 	}
 	if n < minSecret || n > maxLeaseSecret {
 		return fmt.Sprintf("the lease's secret has %d bytes: it needs %d to %d random bytes", n, minSecret, maxLeaseSecret)
@@ -92,7 +92,7 @@ func (a *awaits) add(id engine.SessionID, q *request) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.of[id]) == maxAwaits {
-		return fmt.Errorf("%d requests wait for this lease already: one is enough", maxAwaits)
+		return fmt.Errorf("%d requests are already waiting for this lease: one is enough", maxAwaits)
 	}
 	if err := q.conn.account.Take(share.Reads, 1); err != nil {
 		return err

@@ -90,7 +90,7 @@ func listLocks(q *request) {
 }
 
 // describe returns a function that translates a session. With a leadership, it adds what only the leader knows. The client's
-// address and its requests are for itself and for operators.
+// address and request rate are visible only to its own principal and to operators.
 func (q *request) describe() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
 	logged := func(info *engine.SessionInfo) *lockstepv1.SessionInfo {
 		out := wire.Session(info)
@@ -118,7 +118,7 @@ func (q *request) describe() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
 
 func checkListSessions(f *lockstepv1.ClientFrame) string {
 	if only := f.GetListSessions().GetOnly(); len(only) > DefaultPage || !slices.IsSorted(only) {
-		return fmt.Sprintf("%d sessions are named: name at most %d, in ascending order", len(only), DefaultPage)
+		return fmt.Sprintf("%d sessions requested: specify at most %d, in ascending order", len(only), DefaultPage)
 	}
 	return ""
 }
@@ -171,6 +171,7 @@ func listWaiters(q *request) {
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_WaiterList{WaiterList: out}})
 }
 
+// listLeft lists what has outlived the session that created it.
 func listLeft(q *request) {
 	m, out := q.frame.GetListLeft(), &lockstepv1.LeftList{Info: q.view.info}
 	page := newPage(m.GetLimit())

@@ -23,7 +23,7 @@ func (o streamSink) end(why error) {
 	o.stream.Reset()
 }
 
-// serveStream makes the caller of an ops stream or a heartbeat stream, and lets it handle the requests.
+// serveStream creates a Caller for an ops or heartbeat stream, and passes the stream's requests to it.
 func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
 	bytes, reads := maxUnsentBytes, maxReads
 	if in.Stream.Purpose() == transport.PurposeHeartbeat {
@@ -44,7 +44,7 @@ func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
 	}
 }
 
-// finish ends a stream after the error of its reader.
+// finish ends a stream after a read error.
 func (o streamSink) finish(ctx context.Context, err error) {
 	if errors.Is(err, io.EOF) || errors.Is(err, transport.ErrMalformed) || errors.Is(err, transport.ErrFrameTooLarge) ||
 		errors.As(err, new(*share.FullError)) {

@@ -10,7 +10,7 @@ import (
 func (q *request) recoverPanic() {
 	if bug := recover(); bug != nil {
 		q.server.ReportPanic(q.Principal(), bug)
-		q.fail(invalid("%s cannot answer this request because of a bug in it, which it has logged: "+
+		q.fail(invalid("%s cannot answer this request because of a bug, which it has logged: "+
 			"please report it, and do not repeat the request", q.server.id.Node))
 	}
 }

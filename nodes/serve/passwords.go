@@ -91,7 +91,7 @@ func (s *Server) refreshPasswords(ctx context.Context) error {
 		// The caller is not authenticated, so the problem names no node.
 		return &ProblemError{&lockstepv1.Problem{
 			Code: lockstepv1.Code_CODE_NO_LEADER, RetryAfterNs: int64(proofPause),
-			Detail: "this node cannot check the password, because it reaches no leader: try again, or use another node",
+			Detail: "this node cannot check the password, because it cannot reach a leader: try again, or use another node",
 		}}
 	}
 	return nil
@@ -109,7 +109,7 @@ func (s *Server) unusable(list *rights.List, id string, peer transport.Peer) str
 	case p == nil || p.Principal != peer.Principal || p.Issued != peer.Issued.Unix():
 		why = "is revoked"
 	case p.Expired(s.clocks.Wall().Unix()):
-		why = "has expired at " + time.Unix(p.Expires, 0).UTC().Format(time.RFC3339)
+		why = "expired at " + time.Unix(p.Expires, 0).UTC().Format(time.RFC3339)
 	case !p.UsableFrom(peer.Address):
 		why = "may not be used from " + peer.Address
 	default:

@@ -14,7 +14,7 @@ import (
 // retryWhenFull is the retry delay sent with RESOURCE_EXHAUSTED.
 const retryWhenFull = 100 * time.Millisecond
 
-// problem translates an error of the node's packages for a client.
+// problem translates an error from the node's packages for a client.
 func (s *Server) problem(err error) *lockstepv1.Problem {
 	switch {
 	case errors.Is(err, propose.ErrUnknown):

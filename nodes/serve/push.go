@@ -36,7 +36,7 @@ func (p *pushes) add(id engine.SessionID, incarnation uint32, c *Caller) {
 		return // the caller ended before the session was bound
 	}
 	if before := p.receivers[id]; before != nil && before.Caller != c {
-		// Usually its client has left it. But this may also be a late request of an earlier connection.
+		// Usually the client has abandoned the old caller, but this may also be a late request from an earlier connection.
 		probe.Reached(probe.ServeMovedASession)
 		before.interrupt(id)
 	}

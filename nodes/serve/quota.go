@@ -31,7 +31,7 @@ const (
 	// bytesPerRequest is how many bytes of a frame count as one more request.
 	bytesPerRequest = 1024
 	// bindingsPerSecond is how many sessions a principal may bind in a second if its quota is smaller. After a
-	// change of the leader, clients bind all their sessions again, and those that are late expire.
+	// leader change, clients bind all their sessions again, and those that are late expire.
 	bindingsPerSecond = 10_000
 	// heartbeatsPerSecond is the same for heartbeats. They are small, but each needs a quorum check and a session lookup. The limit
 	// suffices for 40,000 sessions with the default TTL.
@@ -79,9 +79,9 @@ func (m *quotaLimiter) dropIdle(now time.Time) {
 	}
 }
 
-// chargeSearch charges a principal's quota for work that is already done, such as deadlock detection. The debt stays near one
+// chargeWork charges a principal's quota for work that is already done, such as deadlock detection. The debt stays near one
 // second's worth, even while a node replays old entries.
-func (s *Server) chargeSearch(principal string, weight int) {
+func (s *Server) chargeWork(principal string, weight int) {
 	if list := s.ACL(); list != nil {
 		if quota := quotaOf(list, principal).Requests; quota > 0 {
 			s.limiter.take(principal, quota, min(weight, int(quota)), -float64(quota), s.clocks.Mono.Now())
@@ -125,7 +125,7 @@ func (q *request) checkQuota() *lockstepv1.Problem {
 	}
 	return &lockstepv1.Problem{
 		Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(max(wait, time.Millisecond)),
-		Detail: fmt.Sprintf("%q has sent more than the %d requests in a second that its quota allows: "+
+		Detail: fmt.Sprintf("%q has sent more than the %d requests per second that its quota allows: "+
 			"send fewer, or ask an operator for a larger quota", principal, quota),
 	}
 }

@@ -107,14 +107,14 @@ func (q *request) read() {
 
 // cost returns the cost of this read.
 func (q *request) cost() cost {
-	if q.row.cost == bySession && rowsOf(q.server.replica.View(), q.session) > largeSession {
+	if q.row.cost == bySession && sessionSize(q.server.replica.View(), q.session) > largeSession {
 		return large
 	}
 	return q.row.cost
 }
 
-// rowsOf counts the grants and waiters in the state of a session, and the further grants in its answers.
-func rowsOf(view *engine.View, session engine.SessionID) int {
+// sessionSize counts the grants and waiters in the state of a session, and the further grants in its answers.
+func sessionSize(view *engine.View, session engine.SessionID) int {
 	info, _ := view.Session(session)
 	rows := int(info.Grants + info.Waiters)
 	for _, result := range view.SessionAnswers(session) {
@@ -172,7 +172,7 @@ func (q *request) answerRead() {
 	q.row.answer(q)
 }
 
-// remaining returns the rest of a hold in nanoseconds, by the leader's log clock. It returns 0 if
+// remaining returns a grant's remaining TTL in nanoseconds, by the leader's log clock. It returns 0 if
 // the hold is unlimited, and 1 if the hold has run out but has not been ended yet.
 func remaining(until, now engine.LogTime) int64 {
 	if until == 0 {
@@ -181,7 +181,7 @@ func remaining(until, now engine.LogTime) int64 {
 	return max(int64(until-now), 1)
 }
 
-// sessionState answers from a view, because a session may hold 100,000 locks. The answer takes the place of that view among the
+// sessionState answers from a view, because a session may hold 100,000 locks. The answer is sent at that view's position among the
 // session's events. The node applies further entries while it is prepared and encoded.
 func sessionState(q *request) {
 	q.order.stateLock <- struct{}{}

@@ -143,7 +143,7 @@ func (q *request) parseConsistency() (violation string) {
 
 // route reports whether this node answers the request. Otherwise it relays the request to the leader.
 func (q *request) route(payload []byte) (here bool) {
-	if q.row.fresh == quorumProbed || q.row.fresh == rightsKnown || q.stale != nil || q.pings() {
+	if q.row.fresh == quorumProbed || q.row.fresh == rightsKnown || q.stale != nil || q.isPing() {
 		return true
 	}
 	q.leadership = q.server.tracker.Current()

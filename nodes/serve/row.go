@@ -35,7 +35,7 @@ const (
 	ownSession
 	// eachSession is ownSession for several sessions. The answer says which of them are not bound.
 	eachSession
-	// affectsOthers is checked by the engine. While there are no rules, it is for operators.
+	// affectsOthers is checked by the engine. Until access rules exist, it is restricted to operators.
 	affectsOthers
 	// operatorsOnly is for operators.
 	operatorsOnly
@@ -56,7 +56,7 @@ const (
 	inLog recency = iota + 1
 	// byLeader is like inLog for a request that is not a command. Its answer asks for a quorum check if it needs one.
 	byLeader
-	// byLeaderAtOnce is like byLeader, but waits for no election. Any node answers a request that only pings it.
+	// byLeaderAtOnce is like byLeader, but does not wait for an election. Any node answers a request that only pings it.
 	byLeaderAtOnce
 	// linearizable is answered by the leader after a quorum check.
 	linearizable
@@ -97,7 +97,7 @@ var bodies = new(lockstepv1.ClientFrame).ProtoReflect().Descriptor().Oneofs().By
 
 // unknown is the row of frames without a body that this node knows. Nobody may send them.
 var unknown = &row{cost: ordinary, check: func(*lockstepv1.ClientFrame) string {
-	return "the request has no body that this node knows: is the client newer than the node?"
+	return "the request type is unknown to this node: is the client newer than the node?"
 }}
 
 // rowOf returns the row of a request.

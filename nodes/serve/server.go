@@ -50,7 +50,7 @@ type Cluster interface {
 	ClusterID() string
 	// Waits returns why the node does not take part in the cluster yet, or "" if it does.
 	Waits() string
-	// Members returns the members of the cluster, or those with which the node is to form one.
+	// Members returns the members of the cluster, or the initial members if it has not formed yet.
 	Members() []*lockstepv1.DiskMember
 }
 
@@ -92,7 +92,7 @@ type Deps struct {
 	HeartbeatTimeout time.Duration
 	// Audit is this node's audit log, or nil if it keeps none.
 	Audit audit.Log
-	// Bug, if not nil, is called when a request could not be answered because of a bug. Tests fail then.
+	// Bug, if not nil, is called when a request could not be answered because of a bug. Tests use it to fail.
 	Bug func(what string)
 }
 
@@ -191,7 +191,7 @@ func (s *Server) Start(raft Raft, cluster Cluster, asker Asker) {
 
 // Applied implements replica.Sink. It sends events and answers to the sessions bound here.
 func (s *Server) Applied(e *engine.Engine, a *replica.Applied) {
-	e.Searched(s.chargeSearch)
+	e.Searched(s.chargeWork)
 	s.noteACL(e)
 	s.pushes.applied(a)
 	s.awaits.applied(a.Outcome.Events)
@@ -221,8 +221,8 @@ func (s *Server) nodes() []*lockstepv1.Member {
 	return out
 }
 
-// Welcome returns the first message on every stream. A node that was restored names no leader before a majority
-// has its data. Clients would otherwise accept its epoch, and refuse the cluster that serves.
+// Welcome returns the first message on every stream. A node restored from a backup reports no leader until a majority
+// has its data. Clients would otherwise adopt its epoch (the generation that a restore starts), and reject the live cluster.
 func (s *Server) Welcome() *lockstepv1.Welcome {
 	if s.raft == nil {
 		return &lockstepv1.Welcome{}

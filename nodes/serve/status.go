@@ -34,7 +34,7 @@ func status(q *request) {
 }
 
 // Status returns what this node knows about itself and the cluster. Quorum is set if a quorum
-// answered this node, or the leader known to it, within the last seconds.
+// answered this node, or the leader known to it, within about the last two seconds.
 func (s *Server) Status() *lockstepv1.Status {
 	raft := s.raft.Stats()
 	digest := s.replica.Digest()

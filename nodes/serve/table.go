@@ -13,31 +13,31 @@ import (
 // table has one row for each request, by its name in ClientFrame. row.go explains the columns.
 var table = map[protoreflect.Name]*row{
 	// Sessions.
-	"open_session":      {who: anyRight, fresh: inLog, cost: ordinary, answer: byEngine, check: checkOpening},
-	"take_over_session": {who: knowsSecret, fresh: inLog, cost: ordinary, answer: byEngine, check: checkTakeOver},
+	"open_session":      {who: anyRight, fresh: inLog, cost: ordinary, answer: runCommand, check: checkOpening},
+	"take_over_session": {who: knowsSecret, fresh: inLog, cost: ordinary, answer: runCommand, check: checkTakeOver},
 	"bind_session":      {who: knowsSecret, fresh: byLeader, cost: bindingQuota, answer: bindSession, check: checkBinding},
-	"leave_session":     {who: ownSession, fresh: inLog, cost: releasing, answer: byEngine},
-	"end_session":       {who: ownSession, fresh: inLog, cost: releasing, answer: byEngine},
-	"shorten_ttl":       {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
+	"leave_session":     {who: ownSession, fresh: inLog, cost: releasing, answer: runCommand},
+	"end_session":       {who: ownSession, fresh: inLog, cost: releasing, answer: runCommand},
+	"shorten_ttl":       {who: ownSession, fresh: inLog, cost: ordinary, answer: runCommand},
 	"send_heartbeats":   {who: eachSession, fresh: byLeaderAtOnce, cost: heartbeatQuota, answer: heartbeats, check: checkHeartbeats},
 	"get_session":       {who: ownSession, fresh: linearizable, cost: bySession, answer: sessionState},
 
 	// Locks.
-	"acquire":         {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
-	"convert":         {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
-	"extend":          {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
-	"release":         {who: ownSession, fresh: inLog, cost: releasing, answer: byEngine},
-	"cancel":          {who: ownSession, fresh: inLog, cost: releasing, answer: byEngine},
-	"set_value":       {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
-	"revocation_seen": {who: ownSession, fresh: inLog, cost: releasing, answer: byEngine},
+	"acquire":         {who: ownSession, fresh: inLog, cost: ordinary, answer: runCommand},
+	"convert":         {who: ownSession, fresh: inLog, cost: ordinary, answer: runCommand},
+	"extend":          {who: ownSession, fresh: inLog, cost: ordinary, answer: runCommand},
+	"release":         {who: ownSession, fresh: inLog, cost: releasing, answer: runCommand},
+	"cancel":          {who: ownSession, fresh: inLog, cost: releasing, answer: runCommand},
+	"set_value":       {who: ownSession, fresh: inLog, cost: ordinary, answer: runCommand},
+	"revocation_seen": {who: ownSession, fresh: inLog, cost: releasing, answer: runCommand},
 	"validate":        {who: ownSession, path: "path", fresh: linearizable, cost: ordinary, answer: validate},
-	"revoke":          {who: affectsOthers, fresh: inLog, cost: ordinary, answer: byEngine},
-	"set_rules":       {who: affectsOthers, fresh: inLog, cost: ordinary, answer: byEngine},
+	"revoke":          {who: affectsOthers, fresh: inLog, cost: ordinary, answer: runCommand},
+	"set_rules":       {who: affectsOthers, fresh: inLog, cost: ordinary, answer: runCommand},
 
 	// Leases. An extension may overdraw the quota like a release: a busy principal must not lose its locks.
-	"acquire_lease": {who: knowsSecret, fresh: inLog, cost: ordinary, answer: byEngine, check: checkLease},
-	"extend_lease":  {who: knowsSecret, fresh: inLog, cost: releasing, answer: byEngine, check: checkLease},
-	"release_lease": {who: knowsSecret, fresh: inLog, cost: releasing, answer: byEngine, check: checkLease},
+	"acquire_lease": {who: knowsSecret, fresh: inLog, cost: ordinary, answer: runCommand, check: checkLease},
+	"extend_lease":  {who: knowsSecret, fresh: inLog, cost: releasing, answer: runCommand, check: checkLease},
+	"release_lease": {who: knowsSecret, fresh: inLog, cost: releasing, answer: runCommand, check: checkLease},
 	"await_lease":   {who: knowsSecret, fresh: byLeader, cost: bindingQuota, answer: awaitLease, check: checkLease},
 
 	// The Redis port.

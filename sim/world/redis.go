@@ -71,7 +71,7 @@ type redisConn struct {
 	reading, ended atomic.Bool
 }
 
-func (v *redisConn) Certified() (transport.Peer, error) {
+func (v *redisConn) CertificatePeer() (transport.Peer, error) {
 	host, _, _ := strings.Cut(v.RemoteAddr().String(), ":")
 	c, err := v.world.client(v.world.net.names[host])
 	if err != nil {

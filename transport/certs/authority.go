@@ -66,11 +66,11 @@ func NewAuthority(cluster string, validity Validity) (*Authority, error) {
 	template.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("certs: make authority: %w", err)
+		return nil, fmt.Errorf("certs: generate authority: %w", err)
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("certs: make authority: %w", err)
+		return nil, fmt.Errorf("certs: generate authority: %w", err)
 	}
 	return &Authority{cert: cert, key: key, bundle: []*x509.Certificate{cert}}, nil
 }
@@ -91,7 +91,7 @@ func LoadAuthority(pair Pair) (*Authority, error) {
 			return &Authority{cert: cert, key: key, bundle: bundle}, nil
 		}
 	}
-	return nil, fmt.Errorf("%w: the authority's key belongs to none of its certificates", ErrKey)
+	return nil, fmt.Errorf("%w: the authority's key does not match any of its certificates", ErrKey)
 }
 
 // Certificate returns the authority's certificate.
@@ -103,7 +103,7 @@ func (a *Authority) Bundle() []*x509.Certificate { return a.bundle }
 // Cluster returns the name of the cluster that the authority was created for.
 func (a *Authority) Cluster() (string, error) {
 	if len(a.cert.Subject.Organization) == 0 {
-		return "", fmt.Errorf("%w: the authority's certificate names no cluster", ErrName)
+		return "", fmt.Errorf("%w: the authority's certificate has no cluster name", ErrName)
 	}
 	return a.cert.Subject.Organization[0], nil
 }
@@ -166,7 +166,7 @@ func (a *Authority) issue(template *x509.Certificate) (Pair, error) {
 func newKey() (crypto.Signer, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("certs: make key: %w", err)
+		return nil, fmt.Errorf("certs: generate key: %w", err)
 	}
 	return key, nil
 }
@@ -177,7 +177,7 @@ func newTemplate(commonName string, validity Validity) (*x509.Certificate, error
 	}
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), serialBits))
 	if err != nil {
-		return nil, fmt.Errorf("certs: make serial number: %w", err)
+		return nil, fmt.Errorf("certs: generate serial number: %w", err)
 	}
 	return &x509.Certificate{
 		SerialNumber: serial,

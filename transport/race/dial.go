@@ -22,7 +22,7 @@ func Dial(ctx context.Context, resolver Resolver, address string, dial Attempt) 
 		return nil, err
 	}
 	if host == "" || port == 0 {
-		return nil, fmt.Errorf("%w: %q lacks a host or a port", transport.ErrAddress, address)
+		return nil, fmt.Errorf("%w: %q is missing a host or port", transport.ErrAddress, address)
 	}
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("transport: dial %s: %w", address, context.Cause(ctx))

@@ -113,8 +113,8 @@ func (c *GatewayConn) uncount() {
 	c.tally.Add(c.host, -1)
 }
 
-// Certified returns the identity in the peer's certificate, or an error of package certs.
-func (c *GatewayConn) Certified() (transport.Peer, error) {
+// CertificatePeer returns the identity in the peer's certificate, or an error of package certs.
+func (c *GatewayConn) CertificatePeer() (transport.Peer, error) {
 	if c.refused != nil {
 		return transport.Peer{}, c.refused
 	}

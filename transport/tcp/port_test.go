@@ -49,7 +49,7 @@ func echoPort(t *testing.T, cfg tcp.PortConfig) (pipes, *tls.Config) {
 		Auth: secure.Fixed(home.Node(t, "n1")), Clock: clockwork.NewRealClock(), Refusal: error.Error,
 		Serve: func(v *secure.GatewayConn) {
 			defer v.Close()
-			peer, _ := v.Certified()
+			peer, _ := v.CertificatePeer()
 			first, _ := io.ReadAll(io.LimitReader(v, 1))
 			_, _ = v.Write(append(first, peer.Principal...))
 		},

@@ -100,7 +100,7 @@ class Finder:
         for file, name in zip(given, ("CA", "CERT", "KEY")):
             self._certificates.append(file or _env(name))
             if not self._certificates[-1] and (name == "CA" or not self._password):
-                raise ConfigError(f"name all three files (ca, cert, key), or ca and a password: LOCKSTEP_{name} is not set")
+                raise ConfigError(f"specify all three files (ca, cert, key), or ca and a password: LOCKSTEP_{name} is not set")
 
     def _directory(self, data: str) -> None:
         if not data:
@@ -113,8 +113,8 @@ class Finder:
             self._addresses(read(file), file)
         except FileNotFoundError:
             raise ConfigError(
-                f"no cluster is known, and there is no {file}: name its nodes with `lockstep config add`, "
-                "or start one with `lockstepd dev` and name its data directory (LOCKSTEP_DATA)"
+                f"no cluster is known, and there is no {file}: list its nodes with `lockstep config add`, "
+                "or start one with `lockstepd dev` and pass its data directory (LOCKSTEP_DATA)"
             ) from None
         if not self._endpoints:
-            raise ConfigError(f"{file} names no endpoint")
+            raise ConfigError(f"{file} lists no endpoints")

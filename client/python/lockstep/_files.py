@@ -51,7 +51,7 @@ class Files:
     def _add(self, file: str) -> None:
         root = parse(file, read(file))
         if root.value is None:
-            raise root.wrong("the file names no cluster: add one with `lockstep config add`, or remove the file")
+            raise root.wrong("the file defines no clusters: add one with `lockstep config add`, or remove the file")
         options = _options(root, "default", "clusters")
         self.names.append(file)
         if "default" in options:
@@ -86,7 +86,7 @@ def read(name: str) -> str:
 def split_address(address: str, at: str = "endpoints") -> tuple[str, int]:
     match = re.fullmatch(r"(?:\[([^\[\]]*)\]|([^:\[\]]*)):([0-9]{1,5})", address)
     if not match or not 0 < int(match[3]) < 65536:
-        raise ConfigError(f'{at}: "{address}" is not an address: write host:port, such as 10.0.0.1:7411')
+        raise ConfigError(f'{at}: "{address}" is not an address: use host:port, such as 10.0.0.1:7411')
     return match[1] or match[2] or "localhost", int(match[3])
 
 

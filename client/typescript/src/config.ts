@@ -115,7 +115,7 @@ class Finder {
     if (!given.some(Boolean)) return;
     this.certificates ??= (this.password ? ["CA"] : ["CA", "CERT", "KEY"]).map((name, i) => {
       const file = given[i] || env(name);
-      if (!file) throw new ConfigError(`name all three files (ca, cert, key), or ca and a password: LOCKSTEP_${name} is not set`);
+      if (!file) throw new ConfigError(`specify all three files (ca, cert, key), or ca and a password: LOCKSTEP_${name} is not set`);
       return file;
     });
   }
@@ -130,10 +130,10 @@ class Finder {
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
       throw new ConfigError(
-        `no cluster is known, and there is no ${file}: name its nodes with \`lockstep config add\`, ` +
-          "or start one with `lockstepd dev` and name its data directory (LOCKSTEP_DATA)",
+        `no cluster is known, and there is no ${file}: list its nodes with \`lockstep config add\`, ` +
+          "or start one with `lockstepd dev` and pass its data directory (LOCKSTEP_DATA)",
       );
     }
-    if (!this.endpoints.length) throw new ConfigError(`${file} names no endpoint`);
+    if (!this.endpoints.length) throw new ConfigError(`${file} lists no endpoints`);
   }
 }

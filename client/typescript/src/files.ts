@@ -49,7 +49,7 @@ export class Files {
     const root = new Entry(contents, file, place);
     const options = contents ? root.options("default", "clusters") : undefined;
     const [chosen, clusters] = [options?.get("default"), options?.get("clusters")?.options()];
-    if (!chosen && !clusters?.size) root.wrong("the file names no cluster: add one with `lockstep config add`, or remove the file");
+    if (!chosen && !clusters?.size) root.wrong("the file defines no clusters: add one with `lockstep config add`, or remove the file");
     this.names.push(file);
     if (chosen) this.#default = { name: chosen.text(), at: chosen.at };
     clusters?.forEach((entry, name) => this.clusters.set(name, cluster(name, entry, dirname(file))));
@@ -79,7 +79,7 @@ export function splitAddress(address: string, at = "endpoints"): { host: string;
   const match = /^(?:\[([^[\]]*)\]|([^:[\]]*)):(\d{1,5})$/.exec(address);
   const port = Number(match?.[3]);
   if (!match || port < 1 || port > 65535) {
-    throw new ConfigError(`${at}: "${address}" is not an address: write host:port, such as 10.0.0.1:7411`);
+    throw new ConfigError(`${at}: "${address}" is not an address: use host:port, such as 10.0.0.1:7411`);
   }
   return { host: match[1] || match[2] || "localhost", port };
 }

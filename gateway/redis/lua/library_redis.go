@@ -59,7 +59,7 @@ func (m *machine) replyTable(field string, args []value) value {
 
 func redisSetresp(m *machine, a arguments) {
 	if a.integer(0) != 2 {
-		m.failUnsupported("the types of RESP3")
+		m.failUnsupported("RESP3 types")
 	}
 }
 

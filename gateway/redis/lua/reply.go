@@ -79,7 +79,7 @@ func (m *machine) tableReply(t *object, depth int) Reply {
 	}
 	if t.get(m, text("double")).isNumber() || t.get(m, text("big_number")).isString() ||
 		t.get(m, text("map")).isTable() || t.get(m, text("set")).isTable() || t.get(m, text("verbatim_string")).isTable() {
-		m.failUnsupported("the types of RESP3")
+		m.failUnsupported("RESP3 types")
 	}
 	count := 0
 	for !t.get(m, integer(count+1)).isNil() {

@@ -97,7 +97,7 @@ func parse(args []string) (options, error) {
 		}
 	}
 	if o.runs < 1 || o.connections < 1 || o.many < 1 || o.duration <= 0 || o.warmup < 0 {
-		return o, errors.New("want at least one run, one connection, one client and some time")
+		return o, errors.New("runs, connections, clients and duration must be positive")
 	}
 	return o, nil
 }

@@ -89,7 +89,7 @@ func (c Config) Validate() error {
 	refuse(c.LeaderLease > c.HeartbeatTimeout, "LeaderLease %v is above HeartbeatTimeout %v", c.LeaderLease, c.HeartbeatTimeout)
 	refuse(c.CommitTimeout < time.Millisecond, "CommitTimeout %v is below 1ms", c.CommitTimeout)
 	refuse(c.MaxAppendEntries < 1 || c.MaxAppendEntries > maxEntries,
-		"MaxAppendEntries %d is not within 1..%d", c.MaxAppendEntries, maxEntries)
+		"MaxAppendEntries %d is outside the range 1..%d", c.MaxAppendEntries, maxEntries)
 	refuse(c.MaxEntry < 1, "MaxEntry %d is below 1", c.MaxEntry)
 	refuse(c.MaxAppendEntries*(c.MaxEntry+entryOverhead)+entryOverhead > transport.MaxFrame,
 		"MaxAppendEntries %d times MaxEntry %d does not fit into a frame of %d bytes", c.MaxAppendEntries, c.MaxEntry, transport.MaxFrame)

@@ -61,7 +61,7 @@ func ReadImage(r io.Reader, read func(index, term uint64, image io.Reader) error
 	case got != sum:
 		return fmt.Errorf("%w: header checksum %08x, stored %08x", ErrBadSnapshot, got, sum)
 	case binary.BigEndian.Uint16(head[4:]) != imageVersion:
-		return fmt.Errorf("%w: version %d is unknown: it was written by a newer program", ErrBadSnapshot, binary.BigEndian.Uint16(head[4:]))
+		return fmt.Errorf("%w: unknown version %d: written by a newer version of Lockstep", ErrBadSnapshot, binary.BigEndian.Uint16(head[4:]))
 	}
 	// zstd would accept missing data as an empty image.
 	body := bufio.NewReader(r)

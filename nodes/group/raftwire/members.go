@@ -94,7 +94,7 @@ func (r *Raft) Remove(ctx context.Context, node string) error {
 		if err := r.Transfer(ctx, ""); err != nil {
 			return err
 		}
-		return fmt.Errorf("%w: %s handed over, since it is to be removed", ErrNotLeader, node)
+		return fmt.Errorf("%w: %s transferred leadership because it is being removed", ErrNotLeader, node)
 	}
 	return r.ask(ctx, func() raft.Future { return r.raft.RemoveServer(raft.ServerID(node), 0, 0) })
 }

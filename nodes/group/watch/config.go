@@ -45,7 +45,7 @@ func (c Config) Validate() error {
 		{"ListingLocks", c.ListingLocks, maxFrameItems},
 	} {
 		if f.value < 1 || f.value > f.top {
-			problems = append(problems, fmt.Errorf("watch: %s %d is not within 1..%d", f.name, f.value, f.top))
+			problems = append(problems, fmt.Errorf("watch: %s %d is outside the range 1..%d", f.name, f.value, f.top))
 		}
 	}
 	if c.Progress <= 0 {

@@ -125,7 +125,7 @@ func readClusters(conn *cli.Connector) (*clientfile.Clusters, error) {
 func editFile(conn *cli.Connector, out cli.Output, change func(*clientfile.Edit) (done string, err error)) error {
 	name := cmp.Or(conn.Target.ConfigFile, os.Getenv(client.EnvConfig), clientfile.User())
 	if name == "" {
-		return cli.Usagef("lockstep config: this user has no home directory: name the file with --config")
+		return cli.Usagef("lockstep config: this user has no home directory: specify the file with --config")
 	}
 	edit, err := clientfile.Change(name)
 	if err != nil {

@@ -184,7 +184,7 @@ data directory. Then name the highest token that any resource has seen with --ab
 	flags.Uint64Var(&f.above, "above-token", 0, "begin above this fencing `token`")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := s.ReadFile(f.config); err != nil {
-			return fmt.Errorf("%w: %w; name the file with --node-config", cli.ErrConfig, err)
+			return fmt.Errorf("%w: %w; specify the file with --node-config", cli.ErrConfig, err)
 		}
 		if err := s.Validate(); err != nil {
 			return fmt.Errorf("%w: %w", cli.ErrConfig, err)

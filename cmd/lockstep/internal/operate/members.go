@@ -44,7 +44,7 @@ data that it acknowledged, so the cluster refuses it until you run "lockstep mem
 The cluster refuses a change that would make it unavailable, and says what to do instead. A
 refused change has no effect. It is safe to repeat each of these commands.
 
-Exit codes: 0 the change is complete; 69 no majority of the voters answers; 75 the cluster
+Exit codes: 0 the change is complete; 69 a majority of the voters is not responding; 75 the cluster
 refuses the change.`,
 		Example: `  lockstep members
   lockstep members add n4 10.0.0.4:7411

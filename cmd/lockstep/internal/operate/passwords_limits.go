@@ -54,7 +54,7 @@ func (f *passwordFlags) parse(now time.Time) (limits admin.PasswordLimits, err e
 func (f *passwordFlags) edit(now time.Time) (func(*admin.PasswordLimits), error) {
 	expires, from := f.cmd.Flags().Changed("expires"), f.cmd.Flags().Changed("from")
 	if !expires && !from {
-		return nil, cli.Usagef("%s: name a limit: --expires, --from, or both", f.cmd.CommandPath())
+		return nil, cli.Usagef("%s: specify a limit: --expires, --from, or both", f.cmd.CommandPath())
 	}
 	wanted, err := f.parse(now)
 	return func(l *admin.PasswordLimits) {

@@ -75,7 +75,7 @@ nothing in the namespace is locked.
 			path = cli.Prefix(args)
 		}
 		if len(rules) > 0 && path == "" {
-			return cli.Usagef("lockstep policy: PATH is missing: name a namespace such as /orders, or / for all namespaces without rules")
+			return cli.Usagef("lockstep policy: PATH is missing: specify a namespace such as /orders, or / for all namespaces without rules")
 		}
 		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 			if len(rules) > 0 {

@@ -76,7 +76,7 @@ func TestSeveralLocksAreToldApart(t *testing.T) {
 	}, answer, "in the order in which they were named")
 	_, err = socket.Call(t.Context(), socket.Request{Do: socket.Convert, Mode: "X"})
 	require.ErrorIs(t, err, client.ErrInvalid)
-	require.ErrorContains(t, err, "name the PATH")
+	require.ErrorContains(t, err, "specify the PATH")
 	_, err = socket.Call(t.Context(), socket.Request{Do: socket.Convert, Mode: "X", Path: "/c"})
 	require.ErrorContains(t, err, "/c is not one of the locks")
 	a.fails = &client.Error{Err: client.ErrLost, Reason: client.ReasonNotHeld}

@@ -236,7 +236,7 @@ func (s *Server) grantAt(path string) (Grant, error) {
 		}
 	}
 	if path == "" {
-		return nil, fmt.Errorf("%w: this command holds several locks: name the PATH of one, such as %s", client.ErrInvalid, s.grants[0].Path())
+		return nil, fmt.Errorf("%w: this command holds several locks: specify the PATH of one, such as %s", client.ErrInvalid, s.grants[0].Path())
 	}
 	return nil, fmt.Errorf("%w: %s is not one of the locks of the innermost `lockstep lock` that holds any", client.ErrInvalid, path)
 }

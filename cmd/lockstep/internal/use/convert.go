@@ -54,7 +54,7 @@ After a failure the output is a statement that fails, such as "(exit 75)".`,
 		} else if named := namedPaths(); len(named) == 1 { // after --reentrant, the process that answers may hold another lock
 			q.Path = named[0]
 		} else if len(named) > 1 {
-			return cli.Usagef("lockstep convert: this command holds several locks: name the PATH of one, such as %s", named[0])
+			return cli.Usagef("lockstep convert: this command holds several locks: specify the PATH of one, such as %s", named[0])
 		}
 		if bound := int64(wait); try || waits {
 			q.Wait = &bound
