@@ -9,9 +9,6 @@ import (
 	"lockstep/chaos/plan"
 )
 
-// stale is a bound on staleness that reads over a slow network nearly reach.
-const stale = 300 * time.Millisecond
-
 // all combines several adjustments.
 func all(adjust ...func(*plan.Plan)) func(*plan.Plan) {
 	return func(p *plan.Plan) {
@@ -98,11 +95,8 @@ func listing(p *plan.Plan, list plan.List) {
 	}
 }
 
-// reading makes every worker list the locks after each of its other steps. bound is the staleness
-// that the list may have.
-func reading(bound time.Duration) func(*plan.Plan) {
-	return func(p *plan.Plan) { listing(p, plan.List{What: plan.Locks, Prefix: "/", Stale: bound}) }
-}
+// reading makes every worker list the locks after each of its other steps.
+func reading(p *plan.Plan) { listing(p, plan.List{What: plan.Locks, Prefix: "/"}) }
 
 // littleWork limits each log entry to one expired deadline and one freed object.
 func littleWork(p *plan.Plan) { p.Settings.DuePerEntry, p.Settings.FreedPerEntry = 1, 1 }
@@ -195,14 +189,6 @@ func shared(p *plan.Plan) {
 // flapping breaks the clients' connections again and again.
 var flapping = with(
 	"at=1s for=1m client-flap every=600ms", "at=1s for=1m client-flap every=750ms", "at=1s for=1m drop-connections every=300ms",
-)
-
-// setBackWhenCutOff repeatedly isolates one of two clients for longer than its TTL. Meanwhile it
-// sets wall clocks back, mostly that of the isolated client.
-var setBackWhenCutOff = with(
-	"at=3s for=7s client-cut-off", "at=3200ms for=7s client-wall-back by=1m", "at=3300ms for=7s client-wall-back by=1m",
-	"at=12s for=7s client-cut-off", "at=12200ms for=7s client-wall-back by=1m", "at=12300ms for=7s client-wall-back by=1m",
-	"at=21s for=7s client-cut-off", "at=21200ms for=7s client-wall-back by=1m", "at=21300ms for=7s client-wall-back by=1m",
 )
 
 // rereading makes every worker write one value and read it, twice, before its other steps.

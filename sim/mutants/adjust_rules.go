@@ -126,24 +126,22 @@ func revoked(yield time.Duration) func(*plan.Plan) {
 var oneOwner = acquires(func(_ int, a *plan.Acquire) { a.Owner = 1 })
 
 // overlapping makes all workers acquire one or two of the same three locks and keep them for a
-// while. Requests for two locks give up after at most twice timeout; 0 means never.
-func overlapping(timeout time.Duration) func(*plan.Plan) {
+// while.
+func overlapping(p *plan.Plan) {
 	hot := []string{"/hot/1", "/hot/2", "/hot/3"}
-	return func(p *plan.Plan) {
-		acquires(func(n int, a *plan.Acquire) {
-			a.Path = hot[n%3]
-			a.Mode = plan.Exclusive
-			a.Wait = plan.Forever
-			a.Keep = 50 * time.Millisecond
-			a.Permits, a.Of = 0, 0
-		})(p)
-		for n, a := range plan.Actions[*plan.AcquireAll](*p) {
-			a.Locks = []plan.LockRequest{{Path: hot[n%3], Mode: plan.Exclusive}, {Path: hot[(n+1)%3], Mode: plan.Exclusive}}
-			a.Wait = plan.Forever
-			a.Keep = 100 * time.Millisecond
-			a.Act = 25 * time.Millisecond
-			a.End = plan.EndRelease
-			a.Timeout = timeout * time.Duration(1+n%8) / 4
-		}
+	acquires(func(n int, a *plan.Acquire) {
+		a.Path = hot[n%3]
+		a.Mode = plan.Exclusive
+		a.Wait = plan.Forever
+		a.Keep = 50 * time.Millisecond
+		a.Permits, a.Of = 0, 0
+	})(p)
+	for n, a := range plan.Actions[*plan.AcquireAll](*p) {
+		a.Locks = []plan.LockRequest{{Path: hot[n%3], Mode: plan.Exclusive}, {Path: hot[(n+1)%3], Mode: plan.Exclusive}}
+		a.Wait = plan.Forever
+		a.Keep = 100 * time.Millisecond
+		a.Act = 25 * time.Millisecond
+		a.End = plan.EndRelease
+		a.Timeout = 0
 	}
 }

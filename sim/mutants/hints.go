@@ -36,17 +36,14 @@ var hints = map[string]hint{
 	"lock-delays-end-with-leader": {limits: kinds("transfers", "crash-leader", "client-crash"), adjust: all(hot, delayed)},
 	"no-clock-rate-margin":        {limits: plan.Limits{Scene: plan.SceneRatesAtBound}},
 	"hold-by-wall-clock":          {limits: kinds("client-wall-back", "client-cut-off"), adjust: all(hot, held)},
-	"validity-by-wall-clock":      {limits: plan.Limits{Kinds: []string{"jitter"}, MaxClients: 2}, adjust: all(hot, setBackWhenCutOff)},
 	"valid-until-told":            {limits: kinds("client-cut-off", "client-pause", "zombie"), adjust: hot},
 	"release-not-retried":         {limits: few("transfers", "crash-leader", "pause-leader"), adjust: hot},
-	"unknown-outcome-is-refusal":  {limits: few(), adjust: all(hot, deafLeaders)},
 	"answers-lost-with-leader":    {limits: kinds("crash-leader", "transfers"), adjust: hot},
 	"next-waiter-not-granted":     {limits: kinds("client-crash", "clients-crash"), adjust: all(readersAndWriters, littleWork)},
 	"log-clock-by-wall-clock":     {limits: kinds("node-wall-back", "node-wall-forward", "wall-chaos"), adjust: held},
 	"snapshot-renamed-unsynced":   {limits: kinds("power-cut", "torn-writes", "snapshot")},
 	"log-not-synced":              {limits: kinds("power-cut", "lost-writes", "crash-majority")},
 	"read-without-quorum-check":   {adjust: directed("nonvoters")},
-	"read-before-applied":         {limits: kinds("slow-link", "slow-disk"), adjust: reading(plan.Forever)},
 	"leader-before-commit":        {adjust: directed("arrivals")},
 
 	"unacknowledged-answer-dropped":  {limits: few("reset-streams"), adjust: all(shared, flapping)},
@@ -59,14 +56,11 @@ var hints = map[string]hint{
 	"no-ticks":                       {limits: few(), adjust: all(hot, held)},
 	"log-clock-from-last-leadership": {limits: kinds("transfers", "shape=isolate-leader"), adjust: held},
 	"uncertain-entry-reported-lost":  {limits: kinds("jitter"), adjust: all(hot, shortTimeouts, deafLeaders)},
-	"staleness-from-answer":          {limits: kinds("slow-link", "slow-way", "jitter"), adjust: reading(stale)},
-	"staleness-by-wall-clock":        {limits: few("node-wall-back", "wall-chaos"), adjust: reading(stale)},
 	"follower-answers-heartbeats":    {limits: kinds("client-without-leader", "client-cut-off"), adjust: hot},
 	"release-ends-validity-late":     {limits: kinds("slow-client", "slow-way"), adjust: hot},
 	"hold-from-answer":               {limits: kinds("slow-client", "client-cut-off"), adjust: all(hot, held)},
 	"validity-without-suspend":       {limits: kinds("client-suspend"), adjust: hot},
 	"sequence-reused":                {limits: kinds("client-flap", "drop-connections", "slow-client"), adjust: all(hot, shortTimeouts)},
-	"guard-accepts-floor":            {limits: kinds("zombie", "client-pause"), adjust: hot},
 	"watch-not-resumed":              {limits: plan.Limits{Habits: []string{"watcher"}, Kinds: []string{"client-flap", "drop-connections"}}},
 	"try-refused-from-memory":        {limits: plan.Limits{Calm: true}, adjust: trying},
 	"removed-node-accepted":          {limits: kinds("stolen-key")},
@@ -119,8 +113,8 @@ var hints = map[string]hint{
 	"floor-without-descendants":   {adjust: nested},
 
 	// Requests for several locks.
-	"one-free-lock-is-enough":       {limits: habits("several"), adjust: overlapping(0)},
-	"single-request-passes-several": {limits: habits("several", "worker"), adjust: overlapping(0)},
+	"one-free-lock-is-enough":       {limits: habits("several"), adjust: overlapping},
+	"single-request-passes-several": {limits: habits("several", "worker"), adjust: overlapping},
 
 	// Leases.
 	"old-secret-accepted":         {adjust: directed("leased")},
@@ -138,18 +132,14 @@ var hints = map[string]hint{
 	"key-with-equal-value-is-free":  {adjust: directed("keys")},
 
 	// Rights and quotas.
-	"acquire-without-right":   {limits: kinds("rights")},
-	"further-locks-unchecked": {limits: kinds("rights")},
-	"value-without-right":     {limits: plan.Limits{Habits: []string{"writer"}, Kinds: []string{"rights"}}},
-	"revocation-without-right": {limits: habits("revoker"), adjust: all(revoked(300*time.Millisecond), with(
-		"at=3s for=10s rights who=client* may=acquire at=/hot all=read",
-	))},
-	"rules-without-right":        {limits: few("rights")},
+	"acquire-without-right":      {limits: kinds("rights")},
+	"further-locks-unchecked":    {limits: kinds("rights")},
+	"value-without-right":        {limits: plan.Limits{Habits: []string{"writer"}, Kinds: []string{"rights"}}},
 	"lost-right-keeps-place":     {limits: kinds("rights"), adjust: hot},
 	"waiters-not-reviewed":       {limits: kinds("rights"), adjust: hot},
 	"quota-without-waiters":      {limits: kinds("rights"), adjust: hot},
 	"namespace-quota-off-by-one": {limits: few("rights")},
-	"listing-shows-hidden":       {limits: kinds("rights"), adjust: reading(0)},
+	"listing-shows-hidden":       {limits: kinds("rights"), adjust: reading},
 	"refusal-names-hidden-holder": {limits: plan.Limits{Calm: true}, adjust: all(tryingBelow, with(
 		"at=3s for=2s rights who=client* may=acquire at=/hot/1 all=nothing", "at=7s for=2s rights who=client* may=acquire at=/hot/1 all=nothing",
 		"at=11s for=2s rights who=client* may=acquire at=/hot/1 all=nothing",
