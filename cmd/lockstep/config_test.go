@@ -106,7 +106,7 @@ func TestConfigThatCannotBeUsed(t *testing.T) {
 		},
 		{
 			"another authority", "clusters:\n  a: {endpoints: ['b:1'], ca: other/ca.pem, cert: certs/client.pem, key: certs/client-key.pem}\n",
-			time.Hour, cli.ExitNotPermitted, "stranger",
+			time.Hour, cli.ExitNotPermitted, "unknown certificate authority",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
