@@ -127,11 +127,12 @@ func (n *Node) build() error {
 	if deps.Applied != nil {
 		n.replica.Subscribe(deps.Applied)
 	}
-	if n.peers, err = peers.New(cfg.peers(), peers.Deps{
+	n.peers, err = peers.New(cfg.peers(), peers.Deps{
 		Network: deps.Network, Clocks: deps.Clocks, Rand: deps.Rand, Logger: deps.Logger,
 		Welcome: func() *lockstepv1.Welcome { return n.server.Welcome() }, Epoch: n.replica.Epoch,
 		Revoked: n.Revoked, Outsider: n.outsider, Operator: n.preferred,
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	leaderships := leadership.Config{Propose: cfg.Batches, Confirm: cfg.Rounds, Lengthening: cfg.Lengthening}

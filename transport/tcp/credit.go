@@ -65,7 +65,8 @@ func (s *stream) offerBytes() {
 		read += s.grow()
 	}
 	s.allowed, s.starved = s.allowed+read, false
-	if c.note(header{kindCredit, s.id, uint32(read)}); urgent {
+	c.note(header{kindCredit, s.id, uint32(read)})
+	if urgent {
 		c.flush(nil)
 	}
 }

@@ -72,7 +72,8 @@ func TestNoHostTakesAllSockets(t *testing.T) {
 		kept := func(host byte) (open int) {
 			for range cfg.MaxSockets {
 				near, far := net.Pipe()
-				if l.take(dialedBy{near, host}); far.SetDeadline(clock.Now()) == nil { // it fails on a closed pipe
+				l.take(dialedBy{near, host})
+				if far.SetDeadline(clock.Now()) == nil { // it fails on a closed pipe
 					open++
 				}
 			}

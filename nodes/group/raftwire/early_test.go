@@ -42,7 +42,8 @@ func (l *slowLog) StoreLogs(entries []*raft.Log) error {
 	if l.slow.Swap(false) {
 		l.writing.Store(true)
 		defer l.writing.Store(false)
-		if pass(slowWrite); l.broken.Load() {
+		pass(slowWrite)
+		if l.broken.Load() {
 			return errors.New("input/output error")
 		}
 	}

@@ -50,7 +50,8 @@ func (c *client) Write(p []byte) (int, error) {
 	}
 	c.stall.Lock()
 	defer c.stall.Unlock()
-	if c.written.Add(int64(len(p))); c.quiet.Load() {
+	c.written.Add(int64(len(p)))
+	if c.quiet.Load() {
 		return len(p), nil
 	}
 	frames := transport.NewFrameReader(bytes.NewReader(p), transport.MaxFrame)
