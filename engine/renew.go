@@ -56,7 +56,8 @@ func (e *Engine) Renew(epoch uint64) (*View, error) {
 	}
 	var idle []string
 	for path, l := range e.locks.All() {
-		if l.enterNewEpoch(after); l.idle() {
+		l.enterNewEpoch(after)
+		if l.idle() {
 			idle = append(idle, path)
 		}
 	}

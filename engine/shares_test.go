@@ -78,9 +78,10 @@ func TestNobodyUsesUpWhatOthersNeed(t *testing.T) {
 			tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: path[:2], Mode: Exclusive})
 			var last Result
 			for range 16 {
-				if last = tr.do(&Acquire{
+				last = tr.do(&Acquire{
 					Request: tr.request(s), Owner: 2, Path: path[:2], Mode: Exclusive, Wait: WaitForever,
-				}); last.kept() == new(Refused).kept() {
+				})
+				if last.kept() == new(Refused).kept() {
 					break
 				}
 				tr.do(&Cancel{Request: tr.request(s), Target: tr.sequence[s] - 1})
