@@ -135,7 +135,8 @@ func (d *drawing) kinds(r *rand.Rand) (timed, pairs []fault.Kind) {
 		case len(d.limits.Kinds) > 0 && !forced:
 		case !d.plan.Settings.Transport.Can().Has(k.Needs):
 		case forced || k.On == 0 && int(rank%100) < share || k.On != 0 && share == fewKinds && rank%100 < pairShare:
-			if rank /= 2; k.On == fault.EventOtherDisk {
+			rank /= 2
+			if k.On == fault.EventOtherDisk {
 				// Three voters can spare a disk only until their membership first changes, so these pairs come first.
 				rank >>= 32
 			} else if k.Needs.Has(fault.CanExchange) {

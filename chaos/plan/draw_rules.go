@@ -147,7 +147,8 @@ func (d *drawing) count(r *rand.Rand) {
 		case *AcquireAll:
 			for i := range a.Locks {
 				l := &a.Locks[i]
-				if some(l.Path, &l.Permits, &l.Of); l.Permits > 0 {
+				some(l.Path, &l.Permits, &l.Of)
+				if l.Permits > 0 {
 					l.Mode = Exclusive
 				}
 			}

@@ -253,7 +253,8 @@ func (c *burst) several(r *rand.Rand) Action {
 		sometimes(r, 12, &next.Mode, random.Pick(r, IntentShared, IntentExclusive, SharedIntentExclusive))
 		a.Locks = append(a.Locks, next)
 	}
-	if a.apart(); len(a.Locks) == 1 {
+	a.apart()
+	if len(a.Locks) == 1 {
 		a.Locks = append(a.Locks, LockRequest{Path: c.hot[0], Mode: Exclusive}, LockRequest{Path: random.Pick(r, c.cold...), Mode: Exclusive})
 		a.apart()
 	}

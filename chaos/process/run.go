@@ -113,7 +113,8 @@ func (w *Cluster) settle(ctx context.Context, o *nemesis.Outcome) error {
 	w.mu.Unlock()
 	fmt.Fprintf(w.cfg.Progress, "%6.1fs  healed: %v\n", w.Now().Seconds(), o.Core)
 	for looks := w.plan.Settings.LiveWithin / settlePoll; ; looks-- {
-		if w.lookAtEnd(o); o.Quiet() || looks <= 0 {
+		w.lookAtEnd(o)
+		if o.Quiet() || looks <= 0 {
 			return nil
 		}
 		if err := w.Wait(ctx, w.Now()+settlePoll); err != nil {

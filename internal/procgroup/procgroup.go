@@ -83,7 +83,8 @@ func (p *Process) run(out *os.File, line func([]byte), started chan<- error) {
 	if failed, is := errors.AsType[*os.PathError](err); is {
 		failed.Op = "start"
 	}
-	if started <- err; err != nil {
+	started <- err
+	if err != nil {
 		return
 	}
 	var reading sync.WaitGroup

@@ -57,7 +57,8 @@ func (c *process) dialRedis(g *gate.Gate) func(context.Context, string) (net.Con
 		w := c.world
 		g.Pass()
 		socket, err := w.net.hosts[c.name].tcp.Sockets().Dial(ctx, strings.TrimSuffix(w.address(node), port)+redisPort)
-		if g.Pass(); err != nil {
+		g.Pass()
+		if err != nil {
 			return nil, err
 		}
 		return g.Socket(socket, w.delays.here), nil
@@ -94,7 +95,8 @@ func (v *redisConn) Read(p []byte) (int, error) {
 
 // SetReadDeadline ends all reads at once. Simulated sockets have no deadlines, and the gateway sets one only to end a connection.
 func (v *redisConn) SetReadDeadline(time.Time) error {
-	if v.ended.Store(true); v.reading.Load() {
+	v.ended.Store(true)
+	if v.reading.Load() {
 		return v.Close()
 	}
 	return nil

@@ -89,7 +89,8 @@ func (s *stream) carry(ctx context.Context, peer *net.TCPConn) {
 	var both sync.WaitGroup
 	both.Go(func() { s.write(ctx, process, there, requests) })
 	both.Go(func() { s.write(ctx, peer, back, s.read(ctx, process, back, func() {})) })
-	if both.Wait(); ctx.Err() == nil {
+	both.Wait()
+	if ctx.Err() == nil {
 		peer.Close() // unlike a reset, this still delivers what was written
 		process.Close()
 	}

@@ -72,7 +72,8 @@ func startLockstep(t *testing.T) *cluster {
 	c.writable = func() (ready []string) {
 		for _, n := range nodes.Nodes {
 			if answer, err := health.Get("http://" + n.Admin + "/readyz"); err == nil {
-				if answer.Body.Close(); answer.StatusCode == http.StatusOK {
+				answer.Body.Close()
+				if answer.StatusCode == http.StatusOK {
 					ready = append(ready, n.Redis)
 				}
 			}

@@ -36,7 +36,8 @@ func (t *turns) note(client int) {
 	if t == nil {
 		return
 	}
-	if t.all.Add(1); t.last.Swap(int64(client)) == int64(client) {
+	t.all.Add(1)
+	if t.last.Swap(int64(client)) == int64(client) {
 		t.again.Add(1)
 	}
 }
