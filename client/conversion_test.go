@@ -176,7 +176,7 @@ func TestTakeOverOfAConversion(t *testing.T) {
 		grants := heir.Grants()
 		require.Len(t, grants, 1)
 		require.NoError(t, grants[0].Upgrade(t.Context()))
-		require.NoError(t, grants[0].Downgrade(t.Context()), "once the take-over wait is over")
+		require.NoError(t, grants[0].Downgrade(t.Context()), "once the takeover wait is over")
 		require.NoError(t, grants[0].Release(t.Context()))
 	})
 }

@@ -43,7 +43,7 @@ func TestTakeOver(t *testing.T) {
 		for _, g := range grants {
 			require.NoError(t, g.Release(t.Context()))
 		}
-		assert.GreaterOrEqual(t, mono.Since(began), 2*time.Second, "the take-over wait")
+		assert.GreaterOrEqual(t, mono.Since(began), 2*time.Second, "the takeover wait")
 		assert.Zero(t, s.holders("/a"))
 		assert.NotEqual(t, lock.Owner(), heir.Lock("/a").Owner())
 	})

@@ -27,7 +27,7 @@ type Engine struct {
 	due    cow.Tree[dueKey, dueItem]
 	// ending holds the ended sessions whose grants and waiters are not all freed yet.
 	ending cow.Tree[SessionID, struct{}]
-	// fresh holds the sessions whose take-over wait has not started yet; see beginTakeoverWaits.
+	// fresh holds the sessions whose takeover wait has not started yet; see beginTakeoverWaits.
 	fresh []SessionID
 	// carriers holds the waiting requests whose owners, or outer owners, may hold something.
 	carriers cow.Tree[WaiterID, *waiter]

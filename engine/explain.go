@@ -31,7 +31,7 @@ type InTheWay struct {
 	// WaitsFor is the path that the holder itself waits for, or empty.
 	WaitsFor string
 	// TakeoverWait is the log time until which no grant of the holder's session may be weakened,
-	// because another process has taken the session over; 0 if no take-over wait applies.
+	// because another process has taken the session over; 0 if no takeover wait applies.
 	TakeoverWait LogTime
 	LockDelay    *LockDelay
 	// Ahead is the first request that goes before this one here.

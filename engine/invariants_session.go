@@ -114,7 +114,7 @@ func sessionsWellFormed(e *Engine, s *session) error {
 // sessionNotFromTheFuture: nothing in a session is later than the last entry.
 func sessionNotFromTheFuture(e *Engine, s *session) error {
 	if s.opened.Index > e.index || s.openedTime > e.time || s.grantsChanged.Index > e.index || s.takeoverWaitFrom > e.time {
-		return violated("opened %v at %d, grants changed %v, take-over wait from %d",
+		return violated("opened %v at %d, grants changed %v, takeover wait from %d",
 			s.opened, s.openedTime, s.grantsChanged, s.takeoverWaitFrom)
 	}
 	for _, kept := range s.ages {

@@ -642,7 +642,7 @@ var reasonNames = []string{
 	ReasonAlreadyWaiting:       "already waiting",
 	ReasonResourceExhausted:    "resource exhausted",
 	ReasonInvalid:              "invalid",
-	ReasonTakeoverWait:         "take-over wait",
+	ReasonTakeoverWait:         "takeover wait",
 	ReasonStaleTerm:            "stale term",
 	ReasonUpgradeConflict:      "upgrade conflict",
 	ReasonDeadlock:             "deadlock",

@@ -142,7 +142,7 @@ func (e *Engine) takenOverAnswer(s *session) Result {
 	}
 }
 
-// beginTakeoverWaits starts each take-over wait at the first entry stamped after the take-over. The
+// beginTakeoverWaits starts each takeover wait at the first entry stamped after the take-over. The
 // entry of the take-over itself may have been committed long after it was stamped, and the service
 // accepted the old process until then.
 func (e *Engine) beginTakeoverWaits() {
@@ -161,7 +161,7 @@ func (e *Engine) beginTakeoverWaits() {
 }
 
 // takeoverWait returns the log time until which nothing may weaken the grants of earlier
-// incarnations of the session; 0 if no take-over wait applies.
+// incarnations of the session; 0 if no takeover wait applies.
 func (e *Engine) takeoverWait(s *session) LogTime {
 	if !s.takenOver {
 		return 0

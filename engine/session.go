@@ -44,7 +44,7 @@ type session struct {
 	// takeoverWaitFrom is the log time of the last such take-over.
 	takeoverWaitFrom LogTime
 	takenOver        bool
-	// takeoverWaitFresh is set until an entry with a later stamp arrives. The take-over wait starts
+	// takeoverWaitFresh is set until an entry with a later stamp arrives. The takeover wait starts
 	// with that entry.
 	takeoverWaitFresh bool
 	dirty             uint32

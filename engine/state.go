@@ -108,7 +108,7 @@ type record struct {
 	sum uint64
 }
 
-// leaderships remembers the start times of the last leaderships, for take-over waits.
+// leaderships remembers the start times of the last leaderships, for takeover waits.
 type leaderships struct {
 	// began is ascending. The first seen elements are set.
 	began [LeadershipsKept]LogTime
@@ -125,7 +125,7 @@ func (t *leaderships) add(began LogTime) {
 	t.seen++
 }
 
-// takeoverWait returns the log time at which the take-over wait of a session ends.
+// takeoverWait returns the log time at which the takeover wait of a session ends.
 func (t *leaderships) takeoverWait(s *session) LogTime {
 	known := min(t.seen, LeadershipsKept)
 	return logtime.TakeoverWait(s.takeoverWaitFrom, s.ttl, t.began[:known], t.seen == known)

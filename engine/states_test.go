@@ -112,8 +112,8 @@ func TestEverySessionStateAndCommand(t *testing.T) {
 		"gone":           with(all("session unknown"), map[string]string{"open": "opened"}),
 		"left":           maps.Clone(superseded),
 		"taken over": with(with(all(""), living),
-			map[string]string{"open": "session superseded", "end": "take-over wait", "release": "take-over wait", "shorten": "take-over wait"}),
-		"superseded":       with(maps.Clone(superseded), map[string]string{"future": "take-over wait"}), // this is the process that took over
+			map[string]string{"open": "session superseded", "end": "takeover wait", "release": "takeover wait", "shorten": "takeover wait"}),
+		"superseded":       with(maps.Clone(superseded), map[string]string{"future": "takeover wait"}), // this is the process that took over
 		"taken over, left": with(with(all(""), living), map[string]string{"open": "session superseded"}),
 	}
 	for state, s := range states {

@@ -147,7 +147,7 @@ func (n *Node) build() error {
 	n.server = serve.New(serve.Deps{
 		Identity: serve.Identity{Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version},
 		Limits:   cfg.Limits, Replica: n.replica, Tracker: n.tracker, Peers: n.peers, Members: n, Operators: n,
-		Clocks: deps.Clocks, Logger: deps.Logger, Counted: deps.Observer != nil,
+		Clocks: deps.Clocks, Logger: deps.Logger, AddCounts: deps.Observer != nil,
 		RelayBase: deps.Rand.Uint64() >> 1, Certificates: deps.Certificates, Audit: deps.Audit, Bug: deps.Bug,
 		DiskFree: deps.DiskFree, HeartbeatTimeout: cfg.HeartbeatTimeout,
 	})
@@ -180,7 +180,7 @@ func (n *Node) Ready() error {
 		return err
 	}
 	leader, _ := n.raft.Load().Leader()
-	waits, left := n.identity.Load().Waits(), n.identity.Load().LeftOut()
+	waits, left := n.identity.Load().NotReadyReason(), n.identity.Load().LeftOut()
 	switch {
 	case left != "":
 		return errors.New("nodes: " + left)

@@ -59,7 +59,7 @@ VARIABLES
     led,      \* by term: the elected node and the time of its election
     queue,    \* by node: its uncommitted decisions
     leadership,   \* by node: its leadership, with term 0 if there is none
-    session,  \* replicated: alive, silence, incarnation, freed, and the state of the take-over wait
+    session,  \* replicated: alive, silence, incarnation, freed, and the state of the takeover wait
     logTime,  \* replicated: the largest timestamp
     beats,    \* heartbeats in transit, identified by the time of sending
     sent,     \* the number of heartbeats sent
@@ -306,7 +306,7 @@ CommitRefused(n) ==
     /\ UNCHANGED << session, leadership, acks, logTime >>
 
 \* A new leadership gives the session its TTL less the silence recorded in the log. It
-\* restarts a pending take-over wait.
+\* restarts a pending takeover wait.
 CommitTakeLeadership(n) ==
     /\ Commits(n, "take")
     /\ Fresh(n)

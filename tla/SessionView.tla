@@ -44,7 +44,7 @@ VARIABLES
     last,      \* the latest sending time of a heartbeat whose acknowledgement the client received
     silence,   \* the silence recorded in the log
     incarnation,
-    from,      \* the earliest log time at which the take-over wait may have begun, or -1
+    from,      \* the earliest log time at which the takeover wait may have begun, or -1
     taken,     \* the true time of the last take-over
     left,      \* whether the session's process has declared that it considers nothing valid any
                \* more
@@ -92,7 +92,7 @@ Commit(t) ==
     /\ Stamp(t)
     /\ UNCHANGED << now, leadership, state, since, last, silence, incarnation, from, taken, left, over >>
 
-\* A leadership begins. It restarts a pending take-over wait, and has no effect on a
+\* A leadership begins. It restarts a pending takeover wait, and has no effect on a
 \* session that is over.
 TakeoverWait == from + Ttl
 MustWait == from >= 0 /\ logTime < TakeoverWait
@@ -168,7 +168,7 @@ CommitEnd ==
     /\ over' = now
     /\ UNCHANGED << now, leadership, logTime, since, last, silence, incarnation, from, taken, left >>
 
-\* The actual start of the take-over wait cannot be observed, only the earliest possible
+\* The actual start of the takeover wait cannot be observed, only the earliest possible
 \* one.
 RefuseTakeoverWait ==
     /\ state = "alive"

@@ -61,7 +61,7 @@ func TestTakeoverWait(t *testing.T) {
 	}
 }
 
-// Forgetting leaderships may only lengthen a take-over wait.
+// Forgetting leaderships may only lengthen a takeover wait.
 func TestProp_ForgottenLeadershipsNeverShortenAnTakeoverWait(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var begins []Time

@@ -88,7 +88,7 @@ func TestExplainSaysWhyAndWhatToDo(t *testing.T) {
 			[]string{revoke[:len(revoke)-len("--token 9")] + "--now --token 9"},
 		},
 		{
-			"a take-over wait",
+			"a takeover wait",
 			client.Rules{},
 			client.Blocker{Path: "/a/b", Holder: holder("/a/b", 7, nil), TakeoverWait: 104 * second},
 			"it is held (exclusive) by session 7 (build@host) for 1m, token 9; " +

@@ -26,7 +26,7 @@ var replaced = []struct{ word, use string }{
 	{"dice", "RNG"},
 	{"doomed", "expiring"},
 	{"electorate", "voters"},
-	{"embargo", "take-over wait"},
+	{"embargo", "takeover wait"},
 	{"errand", "background request"},
 	{"imprint", "fingerprint"},
 	{"ledger", "active faults"},

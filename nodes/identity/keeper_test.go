@@ -134,7 +134,7 @@ func formed(t *testing.T) (n1, n2, n3 *process) {
 		meet(n2, n3)
 	}
 	for _, n := range []*process{n1, n2, n3} {
-		require.Empty(t, n.Waits(), n.node)
+		require.Empty(t, n.NotReadyReason(), n.node)
 		require.Equal(t, n1.ClusterID(), n.ClusterID(), n.node)
 	}
 	return n1, n2, n3
@@ -165,7 +165,7 @@ func TestReplacedDiskIsRefused(t *testing.T) {
 		assert.Contains(t, own.GetDetail(), "members replace n3")
 		assert.Empty(t, other.Disk("n3"), "%s takes the disk for the one of n3", other.node)
 	}
-	assert.Contains(t, old.Waits(), "another one has replaced")
+	assert.Contains(t, old.NotReadyReason(), "another one has replaced")
 }
 
 // A node that has just started must not be told to delete its data because another node's disk is
@@ -174,10 +174,10 @@ func TestFaultOfAnotherNodeIsNotItsOwn(t *testing.T) {
 	n1, n2, n3 := formed(t)
 	n2.disk.append(2, withDisk(n1.disk.members, "n3", "another disk")...)
 	old, returned := start(t, "n3", n3.disk), start(t, "n2", n2.disk)
-	before := returned.Waits()
+	before := returned.NotReadyReason()
 	refused, _ := meet(returned, old)
 	assert.Contains(t, refused.GetDetail(), "members replace n3")
-	assert.Equal(t, before, returned.Waits())
+	assert.Equal(t, before, returned.NotReadyReason())
 }
 
 // A node that lags may know only the former disk of another node. The other node can ignore that.
@@ -219,16 +219,16 @@ func TestWipedNodesDoNotMisleadEachOther(t *testing.T) {
 	meet(n1, n2)
 	meet(n1, n3)
 	meet(n2, n3)
-	assert.Contains(t, n2.Waits(), "members replace n2")
-	assert.Contains(t, n3.Waits(), "members replace n3")
+	assert.Contains(t, n2.NotReadyReason(), "members replace n2")
+	assert.Contains(t, n3.NotReadyReason(), "members replace n3")
 
 	n1.disk.append(1, raftwire.Server{Node: "n1", Address: "n1:1", Voter: true}, raftwire.Server{Node: "n2", Address: "n2:1", Joining: true})
 	intro := n1.Introduce("n2")
 	n2.heard["n1"] = intro
 	meet(n2, n3)
-	assert.Contains(t, n2.Waits(), "as soon as it is connected to n1 again")
+	assert.Contains(t, n2.NotReadyReason(), "as soon as it is connected to n1 again")
 	require.Nil(t, n2.hear("n1", intro))
-	assert.Empty(t, n2.Waits())
+	assert.Empty(t, n2.NotReadyReason())
 }
 
 // Restarting a disk that was restored from an old copy must not make it look current.
@@ -238,7 +238,7 @@ func TestOldCopyIsFoundHoweverOftenItIsStarted(t *testing.T) {
 	restarted := start(t, "n3", n3.disk)
 	meet(n1, restarted)
 	meet(n2, restarted)
-	require.Empty(t, restarted.Waits())
+	require.Empty(t, restarted.NotReadyReason())
 	require.Empty(t, restarted.halted)
 
 	var process *process
@@ -274,18 +274,18 @@ func TestNodeWaitsForAllVotersButNotForEver(t *testing.T) {
 	n2.disk.append(5, n2.disk.members...)
 	returned := start(t, "n1", n1.disk)
 	meet(returned, n2)
-	assert.Contains(t, returned.Waits(), "waits for the other members to answer: n3")
+	assert.Contains(t, returned.NotReadyReason(), "waits for the other members to answer: n3")
 	n3.disk.Status.Term = 8
 	meet(returned, n3)
-	assert.Empty(t, returned.Waits())
+	assert.Empty(t, returned.NotReadyReason())
 	assert.Equal(t, raftwire.Past{}.With(8, 5, 2), returned.disk.past)
 
 	returned = start(t, "n1", n1.disk)
 	returned.clock.Advance(quorumWait)
 	returned.Proceed()
-	assert.NotEmpty(t, returned.Waits(), "one of three is no majority")
+	assert.NotEmpty(t, returned.NotReadyReason(), "one of three is no majority")
 	meet(returned, n2)
-	assert.Empty(t, returned.Waits())
+	assert.Empty(t, returned.NotReadyReason())
 }
 
 // The leader may fail to commit the change that takes the vote away from a lost disk.
@@ -313,7 +313,7 @@ func TestRefusedNodesDoNotLetANodeReturn(t *testing.T) {
 		require.NotNil(t, returned.Admit(other, foreign))
 	}
 	returned.Proceed()
-	assert.NotEmpty(t, returned.Waits())
+	assert.NotEmpty(t, returned.NotReadyReason())
 }
 
 // n3 was away while n4 joined. n2 is lost, and n1 has begun to remove it, so n1 and n4 name different members. All three
@@ -347,7 +347,7 @@ func TestKnownVoterNamesItsSuccessor(t *testing.T) {
 	back := start(t, "n2", n2.disk)
 	assert.Contains(t, back.hear("n3", n3.Introduce("n2")).GetDetail(), "does not know n3", "it may be a stranger")
 	assert.Nil(t, back.hear("n3", n3.Introduce("n2"), n1))
-	assert.Empty(t, back.Waits())
+	assert.Empty(t, back.NotReadyReason())
 }
 
 // The only voter of a cluster needs nobody's vote, and still trusts no stranger.

@@ -37,8 +37,8 @@ func (r record) renewed() (Renewed, error) {
 	return Renewed{Cluster: r.Cluster, Disk: r.Disk, Values: map[string][]byte{recordKey: data}}, err
 }
 
-// Waits returns why the node does not take part in a cluster yet, or "" if it does.
-func (k *Keeper) Waits() string {
+// NotReadyReason returns why the node does not take part in a cluster yet, or "" if it does.
+func (k *Keeper) NotReadyReason() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.waits == "" && k.record.Quorum > 0 {

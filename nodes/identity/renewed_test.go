@@ -19,7 +19,7 @@ func TestNodeWaitsForOneThatHasData(t *testing.T) {
 	refused := n3.Admit("n2", intro)
 	require.NotNil(t, refused)
 	assert.Equal(t, pending, refused.GetCode(), refused.GetDetail())
-	assert.Contains(t, n3.Waits(), "waits for a node that has data")
+	assert.Contains(t, n3.NotReadyReason(), "waits for a node that has data")
 }
 
 // After a restore, one member was started with its old disk. The old cluster had just added another member, whose
@@ -34,7 +34,7 @@ func TestEmptyDiskDoesNotJoinWhatWasLeftBehind(t *testing.T) {
 
 	n3 := start(t, "n3", nil)
 	meet(old, n3)
-	assert.Contains(t, n3.Waits(), "n1 has no leader")
+	assert.Contains(t, n3.NotReadyReason(), "n1 has no leader")
 	meet(restored, n3)
 	assert.Equal(t, "restored", n3.ClusterID())
 }
@@ -51,10 +51,10 @@ func TestRenewedClusterNeedsAMajority(t *testing.T) {
 	n1 := start(t, "n1", d)
 	assert.False(t, n1.Complete())
 	assert.False(t, n1.Gathered(1))
-	assert.Contains(t, n1.Waits(), "start n2 and n3 with empty data directories")
+	assert.Contains(t, n1.NotReadyReason(), "start n2 and n3 with empty data directories")
 	d.members[1].Voter = true
 	assert.True(t, n1.Complete())
-	assert.Empty(t, n1.Waits())
+	assert.Empty(t, n1.NotReadyReason())
 	d.members[1].Voter = false
 	assert.True(t, n1.Complete(), "once is enough")
 	assert.True(t, start(t, "n1", d).Complete(), "after a restart, too")

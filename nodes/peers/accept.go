@@ -110,7 +110,7 @@ func (f *frameMeter) Expect(length int) {
 	case !f.direct: // what another node relays has waited there
 	case f.in.Stream.Purpose() == transport.PurposeHeartbeat && length <= heartbeatFrame:
 	default:
-		f.manager.pause(f.in.Conn.Context(), f.in.Account.Arrive(length, f.manager.deps.Clocks.Mono.Now()))
+		f.manager.pause(f.in.Conn.Context(), f.in.Account.ChargeBytes(length, f.manager.deps.Clocks.Mono.Now()))
 	}
 }
 

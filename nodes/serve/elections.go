@@ -26,7 +26,7 @@ func (s *Server) leading(ctx context.Context) *leadership.Leadership {
 		switch {
 		case node == s.id.Node:
 			probe.Reached(probe.ServeBecomingLeader)
-		case node != "", s.cluster.Waits() != "":
+		case node != "", s.cluster.NotReadyReason() != "":
 			return nil // relay the request, or tell the client what this node waits for
 		}
 		if !s.awaitChange(ctx, changed) {

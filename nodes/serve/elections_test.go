@@ -32,7 +32,7 @@ func (e *electing) Leader() (node, address string) {
 // member is a node that takes part in its cluster.
 type member struct{ Cluster }
 
-func (member) Waits() string { return "" }
+func (member) NotReadyReason() string { return "" }
 
 func TestRequestsWaitInEveryElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -46,7 +46,7 @@ func (c *Caller) Reserve(bytes int) error {
 // WaitToDecode blocks until the principal's rate limit for large requests admits this many bytes, or until ctx ends.
 func (c *Caller) WaitToDecode(ctx context.Context, bytes int) {
 	if bytes > transport.OrdinaryFrame {
-		c.server.sleep(ctx, c.conn.account.Arrive(bytes, c.server.clocks.Mono.Now()))
+		c.server.sleep(ctx, c.conn.account.ChargeBytes(bytes, c.server.clocks.Mono.Now()))
 	}
 }
 
@@ -54,7 +54,7 @@ func (c *Caller) WaitToDecode(ctx context.Context, bytes int) {
 // a *ProblemError and does not call send.
 func (c *Caller) Sending(bytes int, send func()) error {
 	if account := c.conn.account; bytes > transport.OrdinaryFrame {
-		account.Worked(time.Duration(bytes)*encodeCostPerByte, 0, c.server.clocks.Mono.Now())
+		account.SettleWork(time.Duration(bytes)*encodeCostPerByte, 0, c.server.clocks.Mono.Now())
 		if err := account.Take(share.Answers, int64(bytes)); err != nil {
 			return &ProblemError{exhausted(err)}
 		}
@@ -76,11 +76,11 @@ func (c *Caller) Work(ctx context.Context, work func() time.Duration) bool {
 	case <-ctx.Done():
 		return false
 	}
-	if !c.server.sleep(ctx, account.Behind(clock.Now())) {
+	if !c.server.sleep(ctx, account.WorkDebt(clock.Now())) {
 		return false
 	}
 	if took := work(); took > 0 {
-		account.Worked(took, 0, clock.Now())
+		account.SettleWork(took, 0, clock.Now())
 	}
 	return true
 }

@@ -116,7 +116,7 @@ func (c *Caller) submitFromGateway(ctx context.Context, f *lockstepv1.ClientFram
 	if err := cmp.Or(context.Cause(ctx), c.inbox.Err()); err != nil {
 		return err
 	}
-	if rowOf(f).fresh != inLog {
+	if rowOf(f).consistency != inLog {
 		f = proto.CloneOf(f) // submit retains it, possibly after Handle has returned
 	}
 	c.submit(ctx, f, payload)

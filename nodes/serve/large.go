@@ -63,9 +63,9 @@ func (q *request) waitForShare() (counted time.Duration, ok bool) {
 	if q.operator() {
 		return 0, true
 	}
-	wait, counted := q.conn.account.Work(q.server.clocks.Mono.Now())
+	wait, counted := q.conn.account.ReserveWork(q.server.clocks.Mono.Now())
 	if !q.server.sleep(q.ctx, wait) { // clients that give up must not delay those of the same principal that ask again
-		q.conn.account.Worked(0, counted, q.server.clocks.Mono.Now())
+		q.conn.account.SettleWork(0, counted, q.server.clocks.Mono.Now())
 		return 0, false
 	}
 	return counted, true
@@ -83,7 +83,7 @@ func (q *request) answerLarge(counted time.Duration) {
 	if !operator {
 		defer func(began time.Time) {
 			now := s.clocks.Mono.Now()
-			q.conn.account.Worked(now.Sub(began), counted, now)
+			q.conn.account.SettleWork(now.Sub(began), counted, now)
 		}(s.clocks.Mono.Now())
 	}
 	switch {
@@ -106,7 +106,7 @@ func (q *request) acquireLargeSlot(operator bool) {
 		if operator {
 			return
 		}
-		behind := q.conn.account.Behind(s.clocks.Mono.Now())
+		behind := q.conn.account.WorkDebt(s.clocks.Mono.Now())
 		if behind <= 0 || q.ctx.Err() != nil {
 			return
 		}

@@ -66,7 +66,7 @@ func TestAnswersThatNobodyAwaitsCostNothing(t *testing.T) {
 		o := stream(t.Context())
 		defer o.out.end(io.ErrClosedPipe)
 		for range 5 {
-			o.conn.account.Worked(50*time.Millisecond, 0, mono.Now())
+			o.conn.account.SettleWork(50*time.Millisecond, 0, mono.Now())
 		}
 		for range 100 {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)

@@ -91,7 +91,7 @@ func (q *request) read() {
 	}
 	switch problem := q.awaitFresh(); {
 	case problem != nil:
-		q.conn.account.Worked(0, counted, q.server.clocks.Mono.Now())
+		q.conn.account.SettleWork(0, counted, q.server.clocks.Mono.Now())
 		q.fail(problem)
 	case class == large:
 		q.answerLarge(counted)
@@ -99,7 +99,7 @@ func (q *request) read() {
 		began := q.server.clocks.Mono.Now()
 		q.answerRead()
 		now := q.server.clocks.Mono.Now()
-		q.conn.account.Worked(now.Sub(began)*time.Duration(len(q.server.nodes())), counted, now) // the other nodes work, too
+		q.conn.account.SettleWork(now.Sub(began)*time.Duration(len(q.server.nodes())), counted, now) // the other nodes work, too
 	default:
 		q.answerRead()
 	}
@@ -135,10 +135,10 @@ func (q *request) awaitFresh() (problem *lockstepv1.Problem) {
 	case q.stale != nil:
 		q.age, problem = s.ageWithin(q.ctx, time.Duration(*q.stale))
 		return problem
-	case q.row.fresh == quorumProbed:
+	case q.row.consistency == quorumProbed:
 		s.probeQuorum()
 		return nil
-	case q.row.fresh == rightsKnown:
+	case q.row.consistency == rightsKnown:
 		return s.checkACLKnown()
 	}
 	return q.linearizable()
@@ -159,7 +159,7 @@ func (q *request) linearizable() *lockstepv1.Problem {
 // answerRead answers from the state that this node has now, if the principal may read the request's path in it.
 func (q *request) answerRead() {
 	defer q.recoverPanic()
-	if q.row.fresh == asRequested {
+	if q.row.consistency == asRequested {
 		q.view = q.newView()
 	}
 	if q.endIfRevoked() { // the node may have caught up for this read

@@ -37,14 +37,14 @@ func (s *Server) openRelay(ctx context.Context, c *conn, purpose transport.Purpo
 	node, _ := s.raft.Leader()
 	switch node {
 	case "":
-		if waits := s.cluster.Waits(); waits != "" {
+		if waits := s.cluster.NotReadyReason(); waits != "" {
 			return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER, "no leader: "+waits)
 		}
 		return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER,
 			"no leader: "+s.id.Node+" has not heard from one; unless an election is under way, start nodes until a majority runs")
 	case s.id.Node:
 		return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER,
-			cmp.Or(s.cluster.Waits(), s.id.Node+" was elected and is becoming leader; try again"))
+			cmp.Or(s.cluster.NotReadyReason(), s.id.Node+" was elected and is becoming leader; try again"))
 	}
 	if err := c.account.Take(share.Relays, 1); err != nil {
 		return nil, exhausted(err)

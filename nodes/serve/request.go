@@ -92,7 +92,7 @@ func (q *request) parse() (violation string) {
 	case q.purpose == transport.PurposeHeartbeat && q.row.cost != heartbeatQuota:
 		return "a heartbeat stream takes only heartbeats: send other requests on an ops stream"
 	}
-	if q.row.fresh == inLog {
+	if q.row.consistency == inLog {
 		q.command = q.translate()
 		if header := engine.RequestOf(q.command); header != nil {
 			q.session, q.incarnation = header.Session, header.Incarnation
@@ -107,7 +107,7 @@ func (q *request) parse() (violation string) {
 	if q.row.check != nil {
 		violation = cmp.Or(violation, q.row.check(q.frame))
 	}
-	if q.row.fresh == asRequested {
+	if q.row.consistency == asRequested {
 		violation = cmp.Or(violation, q.parseConsistency())
 	}
 	return violation
@@ -143,11 +143,11 @@ func (q *request) parseConsistency() (violation string) {
 
 // route reports whether this node answers the request. Otherwise it relays the request to the leader.
 func (q *request) route(payload []byte) (here bool) {
-	if q.row.fresh == quorumProbed || q.row.fresh == rightsKnown || q.stale != nil || q.isPing() {
+	if q.row.consistency == quorumProbed || q.row.consistency == rightsKnown || q.stale != nil || q.isPing() {
 		return true
 	}
 	q.leadership = q.server.tracker.Current()
-	if q.leadership == nil && q.row.fresh != byLeaderAtOnce {
+	if q.leadership == nil && q.row.consistency != byLeaderAtOnce {
 		q.leadership = q.server.leading(q.ctx)
 	}
 	switch {
@@ -195,7 +195,7 @@ func (q *request) authorize(arrived time.Time) (ok bool) {
 
 // start starts to answer the request. Commands need no goroutine, so they keep their order.
 func (q *request) start() {
-	if q.row.fresh == inLog || q.row.fresh == byLeader || q.row.fresh == byLeaderAtOnce {
+	if q.row.consistency == inLog || q.row.consistency == byLeader || q.row.consistency == byLeaderAtOnce {
 		q.row.answer(q)
 		return
 	}

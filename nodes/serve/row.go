@@ -11,9 +11,9 @@ type row struct {
 	who access
 	// path names the field with the path that a read asks about. The node checks that path, and the rights at it. The
 	// paths of a command are in the command: the engine checks them, and the rights that hold at its place in the log.
-	path  protoreflect.Name
-	fresh recency
-	cost  cost
+	path        protoreflect.Name
+	consistency consistency
+	cost        cost
 	// check validates the remaining fields, independently of any state. It returns why they are invalid, or "". It is nil if there
 	// are no such fields, or if engine.Check covers them.
 	check func(*lockstepv1.ClientFrame) string
@@ -47,13 +47,13 @@ const (
 	readsHistory
 )
 
-// recency says how fresh an answer must be, and therefore which node gives it.
-type recency uint8
+// consistency says how fresh an answer must be, and therefore which node gives it.
+type consistency uint8
 
 const (
 	// inLog is a command of the engine, which is decided at its place in the log. The leader calls answer in the order of
 	// arrival, so answer must not block.
-	inLog recency = iota + 1
+	inLog consistency = iota + 1
 	// byLeader is like inLog for a request that is not a command. Its answer asks for a quorum check if it needs one.
 	byLeader
 	// byLeaderAtOnce is like byLeader, but does not wait for an election. Any node answers a request that only pings it.

@@ -48,8 +48,8 @@ type Raft interface {
 type Cluster interface {
 	// ClusterID returns the random ID of the cluster, or "" if the disk belongs to none.
 	ClusterID() string
-	// Waits returns why the node does not take part in the cluster yet, or "" if it does.
-	Waits() string
+	// NotReadyReason returns why the node does not take part in the cluster yet, or "" if it does.
+	NotReadyReason() string
 	// Members returns the members of the cluster, or the initial members if it has not formed yet.
 	Members() []*lockstepv1.DiskMember
 }
@@ -80,8 +80,8 @@ type Deps struct {
 	Operators Operators
 	Clocks    clocks.Clocks
 	Logger    *slog.Logger
-	// Counted adds the numbers of clients and requests to the status.
-	Counted bool
+	// AddCounts adds the numbers of clients and requests to the status.
+	AddCounts bool
 	// RelayBase is the first number for this node's client connections. It is random, so that a
 	// restarted node does not reuse the numbers known to other nodes.
 	RelayBase uint64
@@ -165,7 +165,7 @@ func New(deps Deps) *Server {
 		id: deps.Identity, limits: deps.Limits, replica: deps.Replica, tracker: deps.Tracker,
 		peers: deps.Peers, members: deps.Members, operators: deps.Operators,
 		clocks: deps.Clocks, logger: deps.Logger, audit: deps.Audit,
-		started: int64(deps.Clocks.Boot()), certificates: deps.Certificates, counted: deps.Counted,
+		started: int64(deps.Clocks.Boot()), certificates: deps.Certificates, counted: deps.AddCounts,
 		diskFree: deps.DiskFree, heartbeatTimeout: deps.HeartbeatTimeout,
 		relays: map[*relay]struct{}{}, changed: make(chan struct{}),
 		largeSlots: share.NewFairSemaphore(maxConcurrentLarge()), backupLock: make(chan struct{}, 1), bug: deps.Bug,
@@ -228,7 +228,7 @@ func (s *Server) Welcome() *lockstepv1.Welcome {
 		return &lockstepv1.Welcome{}
 	}
 	leader := s.leader()
-	if leader.GetNode() == s.id.Node && s.cluster.Waits() != "" {
+	if leader.GetNode() == s.id.Node && s.cluster.NotReadyReason() != "" {
 		leader = nil
 	}
 	return &lockstepv1.Welcome{Leader: leader, Members: s.nodes()}

@@ -40,7 +40,7 @@ func (s *Server) Status() *lockstepv1.Status {
 	digest := s.replica.Digest()
 	st := &lockstepv1.Status{
 		Node: s.id.Node, Version: s.id.Version, Cluster: s.id.Cluster,
-		ClusterId: s.cluster.ClusterID(), Waits: s.cluster.Waits(),
+		ClusterId: s.cluster.ClusterID(), Waits: s.cluster.NotReadyReason(),
 		Role: raft.State.String(), Term: raft.Term, Leader: s.leader(), Members: s.nodes(),
 		CommitIndex: raft.CommitIndex, SnapshotIndex: raft.SnapshotIndex,
 		Digest: fmt.Sprintf("%016x", digest.Sum), DigestIndex: digest.Index,

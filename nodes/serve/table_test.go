@@ -20,16 +20,16 @@ func TestEveryRequestHasAWholeRow(t *testing.T) {
 		r, fields := rowOf(frame), request.Descriptor().Fields()
 		require.NotSame(t, unknown, r, "add a row to table.go")
 		assert.NotZero(t, r.who, "say who may send it")
-		assert.NotZero(t, r.fresh, "say how fresh its answer must be")
+		assert.NotZero(t, r.consistency, "say how fresh its answer must be")
 		assert.NotZero(t, r.cost, "say what it costs")
 		assert.NotNil(t, r.answer, "say who answers it")
-		assert.Equal(t, r.fresh == inLog, wire.Command(frame) != nil, "the log decides commands, and only those")
-		assert.Equal(t, r.fresh == asRequested, fields.ByName("consistency") != nil, "a request with a Consistency gets what it asks for")
-		if r.fresh == inLog || r.fresh == byLeader || r.fresh == byLeaderAtOnce {
+		assert.Equal(t, r.consistency == inLog, wire.Command(frame) != nil, "the log decides commands, and only those")
+		assert.Equal(t, r.consistency == asRequested, fields.ByName("consistency") != nil, "a request with a Consistency gets what it asks for")
+		if r.consistency == inLog || r.consistency == byLeader || r.consistency == byLeaderAtOnce {
 			assert.NotContains(t, []access{readsBelow, readsLock, readsHistory}, r.who, "only reads are checked for these rights")
 			assert.NotContains(t, []cost{large, bySession, search}, r.cost, "only reads are charged these costs")
 		}
-		names := r.fresh != inLog && (fields.ByName("path") != nil || fields.ByName("prefix") != nil)
+		names := r.consistency != inLog && (fields.ByName("path") != nil || fields.ByName("prefix") != nil)
 		assert.Equal(t, names, fields.ByName(r.path) != nil, "a read says which of its fields is the path")
 		assert.Equal(t, names && r.who != ownSession, r.who == readsBelow || r.who == readsLock || r.who == readsHistory,
 			"a read needs the right to read its path")

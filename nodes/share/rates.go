@@ -57,23 +57,23 @@ func (t *Table) spentBy(principal string) *spent {
 	return s
 }
 
-// Arrive returns how long to wait before the node reads n more bytes of a large request.
-func (a *Account) Arrive(n int, now time.Time) (wait time.Duration) {
+// ChargeBytes returns how long to wait before the node reads n more bytes of a large request.
+func (a *Account) ChargeBytes(n int, now time.Time) (wait time.Duration) {
 	if a.table.operator(a.principal) {
 		return 0
 	}
 	return a.arrived.Take(arrivalLimit, float64(n), now)
 }
 
-// Work returns how long to wait before the node works on another large answer. It charges an estimate, which Worked
+// ReserveWork returns how long to wait before the node works on another large answer. It charges an estimate, which SettleWork
 // corrects.
-func (a *Account) Work(now time.Time) (wait, counted time.Duration) {
+func (a *Account) ReserveWork(now time.Time) (wait, counted time.Duration) {
 	counted = time.Duration(a.usual.Load())
 	return a.worked.Take(workLimit, counted.Seconds(), now), counted
 }
 
-// Worked replaces the estimate of Work by the actual time, which is 0 if the node did not answer.
-func (a *Account) Worked(took, counted time.Duration, now time.Time) {
+// SettleWork replaces the estimate of ReserveWork with the actual time, which is 0 if the node did not answer.
+func (a *Account) SettleWork(took, counted time.Duration, now time.Time) {
 	if took <= smallWork {
 		took = 0
 	}
@@ -84,8 +84,8 @@ func (a *Account) Worked(took, counted time.Duration, now time.Time) {
 	a.done.Take(workLimit, took.Seconds(), now)
 }
 
-// Behind returns how long to wait before the node begins with a large answer, because earlier ones took more work than was
+// WorkDebt returns how long to wait before the node begins with a large answer, because earlier ones took more work than was
 // expected. Otherwise a principal could ask for thousands at once after many that took none.
-func (a *Account) Behind(now time.Time) (wait time.Duration) {
+func (a *Account) WorkDebt(now time.Time) (wait time.Duration) {
 	return a.done.Take(workLimit, 0, now)
 }

@@ -105,8 +105,8 @@ func TestWorkForAPrincipalIsLimited(t *testing.T) {
 	work := func(principal string, took time.Duration) (wait time.Duration) {
 		a := table.Enter(principal)
 		defer a.Leave()
-		wait, counted := a.Work(now)
-		a.Worked(took, counted, now)
+		wait, counted := a.ReserveWork(now)
+		a.SettleWork(took, counted, now)
 		return wait
 	}
 	for range 20 {
@@ -114,7 +114,7 @@ func TestWorkForAPrincipalIsLimited(t *testing.T) {
 	}
 	assert.Equal(t, 40*time.Millisecond, work("p", 10*time.Millisecond), "what it takes is not known yet")
 	assert.Equal(t, 240*time.Millisecond, work("p", 10*time.Millisecond))
-	assert.Equal(t, 400*time.Millisecond, table.Enter("p").Behind(now))
+	assert.Equal(t, 400*time.Millisecond, table.Enter("p").WorkDebt(now))
 	assert.LessOrEqual(t, work("q", time.Millisecond), time.Duration(0))
 	now = now.Add(time.Minute)
 	for work("p", 0) > 0 {
@@ -130,29 +130,29 @@ func TestAnswersThatTakeMoreThanExpectedDelayTheNext(t *testing.T) {
 	table, now := share.New(share.DefaultLimits(), ops), time.Unix(1000, 0)
 	a := table.Enter("p")
 	for range 100 {
-		wait, counted := a.Work(now)
+		wait, counted := a.ReserveWork(now)
 		require.LessOrEqual(t, wait, time.Duration(0))
-		a.Worked(time.Microsecond, counted, now)
+		a.SettleWork(time.Microsecond, counted, now)
 	}
 	made := 0
-	for ; a.Behind(now) <= 0; made++ {
+	for ; a.WorkDebt(now) <= 0; made++ {
 		require.Less(t, made, 100)
-		a.Worked(50*time.Millisecond, 0, now)
+		a.SettleWork(50*time.Millisecond, 0, now)
 	}
 	assert.Equal(t, 5, made)
-	assert.LessOrEqual(t, a.Behind(now.Add(2*time.Second)), time.Duration(0))
-	assert.LessOrEqual(t, table.Enter("q").Behind(now), time.Duration(0))
+	assert.LessOrEqual(t, a.WorkDebt(now.Add(2*time.Second)), time.Duration(0))
+	assert.LessOrEqual(t, table.Enter("q").WorkDebt(now), time.Duration(0))
 }
 
 // A search that waits for other nodes can take seconds. That says nothing about the reads that follow.
 func TestLongSearchDoesNotDelayLaterReads(t *testing.T) {
 	now := time.Unix(1000, 0)
 	a := share.New(share.DefaultLimits(), func(string) bool { return false }).Enter("p")
-	_, counted := a.Work(now)
-	a.Worked(4*time.Second, counted, now)
+	_, counted := a.ReserveWork(now)
+	a.SettleWork(4*time.Second, counted, now)
 	now = now.Add(time.Hour)
 	for range 50 {
-		wait, _ := a.Work(now)
+		wait, _ := a.ReserveWork(now)
 		assert.LessOrEqual(t, wait, time.Duration(0))
 	}
 }
@@ -161,10 +161,10 @@ func TestLargeRequestsArriveAtALimitedRate(t *testing.T) {
 	const second = 1 << 20
 	table, now := share.New(share.DefaultLimits(), ops), time.Unix(1000, 0)
 	a := table.Enter("p")
-	assert.LessOrEqual(t, a.Arrive(second, now), time.Duration(0), "a second's worth may come at once")
-	assert.Equal(t, time.Second/2, a.Arrive(second/2, now))
+	assert.LessOrEqual(t, a.ChargeBytes(second, now), time.Duration(0), "a second's worth may come at once")
+	assert.Equal(t, time.Second/2, a.ChargeBytes(second/2, now))
 	now = now.Add(time.Minute)
-	assert.LessOrEqual(t, a.Arrive(second, now), time.Duration(0))
-	assert.Positive(t, a.Arrive(second, now))
-	assert.Zero(t, table.Enter("ops").Arrive(10*second, now))
+	assert.LessOrEqual(t, a.ChargeBytes(second, now), time.Duration(0))
+	assert.Positive(t, a.ChargeBytes(second, now))
+	assert.Zero(t, table.Enter("ops").ChargeBytes(10*second, now))
 }
