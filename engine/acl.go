@@ -19,9 +19,9 @@ type SetACL struct {
 	List rights.List
 	// Version is the version of the list that the caller has changed.
 	Version uint64
-	// Sure allows the caller to give up its own rights as an operator, and to turn rights off by
+	// AllowLockout allows the caller to give up its own rights as an operator, and to turn rights off by
 	// setting a list without rules.
-	Sure bool
+	AllowLockout bool
 }
 
 // acl is the access control list with its version. It is immutable.
@@ -81,14 +81,14 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 		return &Refused{Reason: ReasonInvalid, Detail: detail(ReasonInvalid, wrong), Limit: wrong, Position: e.position()}
 	case len(c.List.Rules) > 0 && !c.List.Governed():
 		return e.lockout("nobody would have the right admin at / to change rights: first give it to an operator")
-	case !c.Sure && len(c.List.Rules) == 0 && len(old.Rules) > 0:
+	case !c.AllowLockout && len(c.List.Rules) == 0 && len(old.Rules) > 0:
 		return e.lockout("without any rule, everybody may do everything: confirm that you want this")
-	case !c.Sure && slices.ContainsFunc(c.List.Revoked, func(r rights.Revoked) bool {
+	case !c.AllowLockout && slices.ContainsFunc(c.List.Revoked, func(r rights.Revoked) bool {
 		return r.Principal == s.client.Principal && r.Serial == "" && !slices.Contains(old.Revoked, r)
 	}):
 		return e.lockout(fmt.Sprintf("%q, who makes this change, would revoke its own certificate: "+
 			"get a new one first, or confirm that you want this", s.client.Principal))
-	case !c.Sure && !of.Operator():
+	case !c.AllowLockout && !of.Operator():
 		return e.lockout(fmt.Sprintf("%q, who makes this change, would lose the right admin at /: keep it, or confirm that you want this",
 			s.client.Principal))
 	}

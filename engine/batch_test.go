@@ -46,7 +46,7 @@ func everyCommand() []Command {
 		&RevocationSeen{Request: r, Number: 1 << 50},
 		&Lengthen{Term: 3, Session: 4, TTL: time.Minute, Grace: 24 * time.Second},
 		&Shorten{Request: r, TTL: 10 * time.Second, Grace: 4 * time.Second, Version: 1 << 50},
-		&SetACL{Request: r, Version: 1 << 50, Sure: true, List: rights.List{
+		&SetACL{Request: r, Version: 1 << 50, AllowLockout: true, List: rights.List{
 			Rules:   []rights.Rule{{Principal: "o*", Path: "/", Verbs: rights.Admin}},
 			Quotas:  []rights.Quota{{Principal: "*", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 500}},
 			Revoked: []rights.Revoked{{Principal: "p", Before: 1 << 32}, {Principal: "q", Serial: "1f"}},
@@ -61,7 +61,7 @@ func everyCommand() []Command {
 		&RaiseClusterVersion{Term: 3, Version: 1},
 		&SetACL{Request: r, List: rights.List{Quotas: []rights.Quota{{Principal: "*", Requests: 500, PriorityBelow: 300}}}},
 		&Extend{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50, Hold: time.Minute},
-		&ChangeKeys{SecretHash: [32]byte{6}, Principal: "p", Label: "l", Again: true, Keys: []KeyChange{
+		&ChangeKeys{SecretHash: [32]byte{6}, Principal: "p", Label: "l", IsRetry: true, Keys: []KeyChange{
 			{Path: "/a", Token: 3, Until: 4, Action: KeyPut, Data: "v", Hold: time.Minute, Forced: true}, {Path: "/b", Blocked: true},
 		}},
 	}

@@ -26,7 +26,7 @@ func BenchmarkDeepest(b *testing.B) {
 	start := func(b *testing.B) *desk {
 		b.Helper()
 		d := newDesk(b, 2, SetRules{Scheme: Detect})
-		d.do(&SetACL{Request: d.header(0), Sure: true, List: rights.List{
+		d.do(&SetACL{Request: d.header(0), AllowLockout: true, List: rights.List{
 			Rules:  []rights.Rule{{Principal: "o", Path: "/", Verbs: rights.Admin}, {Principal: "bench", Path: "/eve", Verbs: rights.Acquire}},
 			Quotas: []rights.Quota{{Namespace: "/eve", Locks: 1 << 20}},
 		}})

@@ -22,8 +22,8 @@ type ChangeKeys struct {
 	Label      string
 	// Keys is sorted by path. The paths have the same number of segments, so no key lies below another.
 	Keys []KeyChange
-	// Again is set if another copy of the request may be in flight. Only a receipt can stop that one, so DryRun gives no answer.
-	Again bool
+	// IsRetry is set if another copy of the request may be in flight. Only a receipt can stop that one, so DryRun gives no answer.
+	IsRetry bool
 }
 
 // KeyAction numbers the changes of a key as lockstep.v1.KeyAction does.
@@ -67,8 +67,8 @@ type KeyState struct {
 	// Blocked is set if the key does not exist, and a grant, a lock delay or a waiter is in its way.
 	Blocked bool
 	Data    string
-	// Made is set if this command created the key.
-	Made bool
+	// Created is set if this command created the key.
+	Created bool
 }
 
 // isKey reports whether a record belongs to a key. All other leases have a secret.

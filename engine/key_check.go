@@ -11,7 +11,7 @@ import (
 // DryRun returns the answer to a valid command that would change no key now, or says that the command needs the log.
 // DryRun leaves the state as it is, but uses the engine's caches: nobody else may use the engine meanwhile.
 func (e *Engine) DryRun(c *ChangeKeys) (answer Result, needsLog bool) {
-	if c.Again && c.Changes() {
+	if c.IsRetry && c.Changes() {
 		return nil, true
 	}
 	u := e.userOf(c.Principal)
@@ -118,7 +118,7 @@ func (e *Engine) keys(c *ChangeKeys, changed bool) Result {
 	answer := &Keys{Changed: changed, Keys: make([]KeyState, len(c.Keys)), Time: e.time, Position: e.position()}
 	for i := range c.Keys {
 		state, s := e.keyAt(c.Keys[i].Path)
-		state.Made = s != nil && s.lease.request == c.fingerprint()
+		state.Created = s != nil && s.lease.request == c.fingerprint()
 		answer.Keys[i] = state
 	}
 	return answer

@@ -117,7 +117,7 @@ func TestKeysBeyondALimitChangeNothing(t *testing.T) {
 	} {
 		t.Run(limit, func(t *testing.T) {
 			tr := newTrial(t, c.limits)
-			tr.fine(tr.do(&SetACL{Request: tr.request(1), List: c.list, Sure: true}))
+			tr.fine(tr.do(&SetACL{Request: tr.request(1), List: c.list, AllowLockout: true}))
 			tr.changed(tr.do(keysOf(0, putsBelow("/a", 1)...)))
 			keys := slices.Insert(putsBelow("/k", c.fit+1), 0, changeOf(tr.Engine, "/a/00", KeyDelete, 0))
 			for i := range keys {

@@ -238,7 +238,7 @@ func (x codec) body(v Command) codec {
 	case *SetRules:
 		return x.string(&v.Path).byte((*uint8)(&v.Hierarchy)).byte((*uint8)(&v.Policy)).byte((*uint8)(&v.Scheme)).duration(&v.Step).uint(&v.Seed)
 	case *SetACL:
-		return x.accessList(&v.List).uint(&v.Version).bool(&v.Sure)
+		return x.accessList(&v.List).uint(&v.Version).bool(&v.AllowLockout)
 	case *RaiseClusterVersion:
 		return x.uint(&v.Term).uint32((*uint32)(&v.Version))
 	case *Extend:
@@ -250,7 +250,7 @@ func (x codec) body(v Command) codec {
 	case *ReleaseLease:
 		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Path).token(&v.Token)
 	case *ChangeKeys:
-		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Label).keyChanges(&v.Keys).bool(&v.Again)
+		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Label).keyChanges(&v.Keys).bool(&v.IsRetry)
 	default:
 		bug("%T is an unknown type", v)
 		return x

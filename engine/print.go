@@ -260,7 +260,7 @@ func (k KeyState) String() string {
 	var p printer
 	p.word("%q token=%d", k.Data, k.Token)
 	p.duration("until", time.Duration(k.Until))
-	if k.Made {
+	if k.Created {
 		p.word("made")
 	}
 	return p.String()

@@ -62,7 +62,7 @@ func (s *scenario) lease(w words) Command {
 
 // keys parses changes such as /a:put. The name is the secret. The options apply to all keys.
 func (s *scenario) keys(w words) *ChangeKeys {
-	c := &ChangeKeys{SecretHash: sha256.Sum256([]byte(w.name(1))), Principal: w.text("principal", "p"), Again: w.has("again")}
+	c := &ChangeKeys{SecretHash: sha256.Sum256([]byte(w.name(1))), Principal: w.text("principal", "p"), IsRetry: w.has("again")}
 	for _, name := range w.names[2:] {
 		if path, action, _ := strings.Cut(name, ":"); path[0] == '/' {
 			k := changeOf(s.engine, path, KeyAction(slices.Index(keyActionNames, action)), w.duration("hold", 0))
@@ -81,7 +81,7 @@ func (s *scenario) keys(w words) *ChangeKeys {
 func (s *scenario) acl(w words) Command {
 	s.t.Helper()
 	_, version := s.engine.ACL()
-	c := &SetACL{Request: s.header(w), Version: w.number("version", version), Sure: w.has("sure")}
+	c := &SetACL{Request: s.header(w), Version: w.number("version", version), AllowLockout: w.has("sure")}
 	for _, name := range w.names[2:] {
 		parts := strings.Split(name, ":")
 		if len(parts) == 3 && parts[1] == "quota" {

@@ -14,7 +14,7 @@ func (w *world) aclOne(t *rapid.T) Command {
 	all, some := rights.Rule{Principal: "*", Path: "/", Verbs: rights.Admin}, rights.Rule{Principal: "p", Path: "/a", Verbs: rights.Acquire}
 	lists := [][]rights.Rule{{all}, {all}, nil, {{Principal: "q", Path: "/", Verbs: rights.Admin}, some}, {some}}
 	_, version := w.known.ACL()
-	c := &SetACL{Request: w.header(t), Version: version, Sure: pick(t, 4, "sure") > 0}
+	c := &SetACL{Request: w.header(t), Version: version, AllowLockout: pick(t, 4, "sure") > 0}
 	c.List.Rules = lists[pick(t, len(lists), "list")]
 	if pick(t, 3, "quota") == 0 {
 		c.List.Quotas = []rights.Quota{{

@@ -24,7 +24,7 @@ func TestCertificateOfANodeIsRevoked(t *testing.T) {
 		version := uint64(0)
 		revoke := func(before time.Time, sure bool) *lockstepv1.NodeFrame {
 			return g.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
-				Header: g.header(), Version: version, Sure: sure,
+				Header: g.header(), Version: version, AllowLockout: sure,
 				Acl: &lockstepv1.ACL{Revoked: []*lockstepv1.RevokedCertificate{{Principal: "node/" + node, Before: before.Unix()}}},
 			}}})
 		}

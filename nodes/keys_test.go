@@ -24,7 +24,7 @@ func keysFrame(secret any, keys ...*lockstepv1.KeyChange) *lockstepv1.ClientFram
 }
 
 func repeated(f *lockstepv1.ClientFrame) *lockstepv1.ClientFrame {
-	f.GetChangeKeys().Again = true
+	f.GetChangeKeys().IsRetry = true
 	return f
 }
 
@@ -136,8 +136,8 @@ func TestNobodyTouchesTheReceiptsOfAnotherPrincipal(t *testing.T) {
 		for _, secret := range []string{known, serve.ScopedPrefix + "\x00pq\x00" + known} {
 			assert.NotNil(t, other.must(leaseFrame("/a", []byte(secret))).GetRefusal())
 		}
-		assert.True(t, admit(t, c, node, "pq").change(keysFrame(known, putKey("/k", ""))).GetMade())
-		assert.False(t, other.must(keysFrame(known, putKey("/k", ""))).GetKeys().GetKeys()[0].GetMade())
+		assert.True(t, admit(t, c, node, "pq").change(keysFrame(known, putKey("/k", ""))).GetCreated())
+		assert.False(t, other.must(keysFrame(known, putKey("/k", ""))).GetKeys().GetKeys()[0].GetCreated())
 	})
 }
 

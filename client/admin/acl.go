@@ -147,17 +147,17 @@ func (a *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Access
 // Errors:
 //   - [client.ErrInvalid]: the list is invalid, or somebody else has changed it since version
 //     ([client.ReasonValueChanged]).
-//   - [client.ErrInvalid] with [client.ReasonLockout]: nobody could change rights afterwards. Unless sure is set,
+//   - [client.ErrInvalid] with [client.ReasonLockout]: nobody could change rights afterwards. Unless allowLockout is set,
 //     SetACL also refuses a list that has no rules, takes the caller's rights as an operator, or revokes the caller's
 //     certificates.
 //   - [client.ErrNotPermitted]: the caller is not an operator.
 //   - [client.ErrUnavailable]: no leader answered in time.
 //   - [client.ErrOutcomeUnknown], [client.ErrSessionExpired]: the change may have taken effect.
-func (a *Client) SetACL(ctx context.Context, list ACL, version uint64, sure bool) error {
+func (a *Client) SetACL(ctx context.Context, list ACL, version uint64, allowLockout bool) error {
 	if err := a.checkStrings("set rights", &list); err != nil {
 		return err
 	}
-	return a.setACL(ctx, "set rights", &lockstepv1.SetACL{Acl: wireACL(&list), Version: version, Sure: sure})
+	return a.setACL(ctx, "set rights", &lockstepv1.SetACL{Acl: wireACL(&list), Version: version, AllowLockout: allowLockout})
 }
 
 func (a *Client) setACL(ctx context.Context, op string, m *lockstepv1.SetACL) error {

@@ -95,7 +95,7 @@ func (a *Client) changePassword(ctx context.Context, op string, changeOf func(*A
 			return err
 		}
 		// The rest of the list stays as it is, so there is nothing to confirm.
-		err = a.setACL(ctx, op, &lockstepv1.SetACL{Acl: wireACL(&now.ACL), Version: now.Version, Sure: true, Password: m})
+		err = a.setACL(ctx, op, &lockstepv1.SetACL{Acl: wireACL(&now.ACL), Version: now.Version, AllowLockout: true, Password: m})
 		if !errors.Is(err, client.ReasonValueChanged) {
 			return err
 		}

@@ -142,7 +142,7 @@ func (t *txn) fillInTokens(calls []call, answer *lockstepv1.Keys) error {
 	t.tokens = map[string]uint64{}
 	for i, m := range answer.GetKeys() {
 		done[i].confirmed = true
-		if m.GetMade() {
+		if m.GetCreated() {
 			t.tokens[done[i].path] = m.GetToken()
 		}
 	}

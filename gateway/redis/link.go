@@ -134,7 +134,7 @@ func (c *conn) ask(f *lockstepv1.ClientFrame, changes bool, deadline time.Time) 
 	retry := serve.Retry{Clock: c.server.clocks.Mono, Deadline: deadline, AlsoOn: alsoRetried, ReadOnly: !changes}
 	answer, err := retry.Do(context.Background(), func(inDoubt bool) (*lockstepv1.NodeFrame, error) {
 		if inDoubt {
-			f.GetChangeKeys().Again = true
+			f.GetChangeKeys().IsRetry = true
 		}
 		return c.login.sender.send(c.server, f, deadline)
 	})

@@ -50,7 +50,7 @@ func (c *conn) poll(f *lockstepv1.ClientFrame, deadline time.Time) (*lockstepv1.
 	case readFailed:
 		disconnected := c.active() // otherwise this node has interrupted the read, and the client still gets its reply
 		keys := answer.GetKeys()
-		acquired := keys.GetChanged() && keys.GetKeys()[0].GetMade()
+		acquired := keys.GetChanged() && keys.GetKeys()[0].GetCreated()
 		if disconnected && acquired {
 			return nil, c.undoAcquire(stateOf(keys.GetKeys()[0]), deadline)
 		}

@@ -45,9 +45,9 @@ type Command struct {
 	Now           bool              `json:"now,omitzero"`
 	Number        uint64            `json:"number,omitzero"`
 	ACL           ACL               `json:"acl,omitzero"`
-	Sure          bool              `json:"sure,omitzero"`
+	AllowLockout          bool              `json:"sure,omitzero"`
 	Keys          List[KeyChange]   `json:"keys,omitzero"`
-	Again         bool              `json:"again,omitzero"`
+	IsRetry         bool              `json:"again,omitzero"`
 	ForHold       bool              `json:"for_hold,omitzero"`
 	Stale         time.Duration     `json:"stale_ns,omitzero"`
 	Limit         uint32            `json:"limit,omitzero"`
@@ -318,7 +318,7 @@ type KeyState struct {
 	Until   time.Duration `json:"until_ns,omitzero"`
 	Blocked bool          `json:"blocked,omitzero"`
 	Data    string        `json:"data,omitzero"`
-	Made    bool          `json:"made,omitzero"`
+	Created    bool          `json:"made,omitzero"`
 }
 
 // LockDelay is lockstep.v1.LockDelay, whose comments describe the fields.

@@ -75,7 +75,7 @@ func (c Command) String() string {
 	return strings.TrimSpace(c.Kind.String()+" "+c.Path) + set("", c.Mode, "and", c.And, "session", c.Session, "incarnation", c.Incarnation,
 		"sequence", c.Sequence, "owner", c.Owner, "token", c.Token, "data", c.Data, "if version", c.Version,
 		"target", c.Target, "rules", c.ACL.Rules, "quotas", c.ACL.Quotas, "node", c.Node,
-		"term", c.Term, "wait", lasting(c.Wait), "stale", lasting(c.Stale), "lease", c.lease(), "keys", c.Keys, "again", c.Again)
+		"term", c.Term, "wait", lasting(c.Wait), "stale", lasting(c.Stale), "lease", c.lease(), "keys", c.Keys, "again", c.IsRetry)
 }
 
 // lease returns the start of the secret's hash, which is all that names a lease in its commands.

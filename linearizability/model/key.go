@@ -70,7 +70,7 @@ func (s *Service) keys(c *history.Command, changed bool) history.Result {
 	var states []history.KeyState
 	for _, k := range c.Keys.Items() {
 		state, g := s.Key(k.Path), s.keyGrant(k.Path)
-		state.Made = g != nil && g.session.lease.asked.SecretHash == c.SecretHash
+		state.Created = g != nil && g.session.lease.asked.SecretHash == c.SecretHash
 		states = append(states, state)
 	}
 	return history.Result{Kind: history.ResultKeys, Changed: changed, Keys: history.ListOf(states...), Time: s.now, Position: s.position()}

@@ -68,7 +68,7 @@ func (s *Service) setACL(x *session, c *history.Command) history.Result {
 	switch {
 	case c.Version != s.acl.version:
 		return s.refuse(history.ReasonVersion)
-	case len(next.rules) > 0 && !governed, !c.Sure && (turnsOff || revokesItself || !next.operator(x.principal)):
+	case len(next.rules) > 0 && !governed, !c.AllowLockout && (turnsOff || revokesItself || !next.operator(x.principal)):
 		return s.refuse(history.ReasonLockout)
 	}
 	s.acl = next

@@ -16,7 +16,7 @@ func keysOf(log *history.Log) keyLeases {
 		for _, r := range e.Results {
 			for _, k := range r.Keys.Items() {
 				for _, c := range e.Changes {
-					if k.Made && c.Kind == history.ChangeGranted && c.Token == k.Token {
+					if k.Created && c.Kind == history.ChangeGranted && c.Token == k.Token {
 						keys[c.Token] = c.Session
 					}
 				}

@@ -100,7 +100,7 @@ func (w *witness) keysExecuted(x *execution) {
 // undoneBy reports whether a command deletes exactly the keys that the operation has made.
 func (op *keyOperation) undoneBy(c *history.Command) bool {
 	return slices.EqualFunc(c.Keys.Items(), op.change.result.Keys.Items(), func(k history.KeyChange, s history.KeyState) bool {
-		return k.Action == history.KeyDelete && s.Made && k.Token == s.Token
+		return k.Action == history.KeyDelete && s.Created && k.Token == s.Token
 	})
 }
 

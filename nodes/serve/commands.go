@@ -100,7 +100,7 @@ func (q *request) takenOver(r *engine.TakenOver) {
 func setACL(q *request) {
 	q.runAsync(func() {
 		c := q.command.(*engine.SetACL)
-		if !c.Sure && len(c.List.Revoked) > 0 {
+		if !c.AllowLockout && len(c.List.Revoked) > 0 {
 			if why := q.server.operators.WouldCutOff(q.ctx, &c.List); why != "" {
 				q.refuse(&engine.Refused{Reason: engine.ReasonLockout, Detail: why})
 				return

@@ -41,7 +41,7 @@ type keyQueue struct {
 // begin registers a change, and returns the queued attempts to propose right behind it. If another change of one of its keys is
 // in flight, begin registers nothing, and returns a channel that is closed when that change has an outcome.
 func (qs *keyQueues) begin(c *keyChange) (successors []*keyChange, busy <-chan struct{}) {
-	if c.keys.Again { // the rights of a retry are not checked yet, so it must not hold up others
+	if c.keys.IsRetry { // the rights of a retry are not checked yet, so it must not hold up others
 		return nil, nil
 	}
 	qs.mu.Lock()

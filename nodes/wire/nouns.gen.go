@@ -220,7 +220,7 @@ func fromChangeKeys(in *lockstepv1.ChangeKeys) (out *engine.ChangeKeys) {
 			out.Keys[i] = fromKeyChange(list[i])
 		}
 	}
-	out.Again = in.GetAgain()
+	out.IsRetry = in.GetIsRetry()
 	return out
 }
 
@@ -288,7 +288,7 @@ func fromSetACL(in *lockstepv1.SetACL) (out *engine.SetACL) {
 	out.Request = fromHeader(in.GetHeader())
 	out.List = fromACL(in.GetAcl())
 	out.Version = in.GetVersion()
-	out.Sure = in.GetSure()
+	out.AllowLockout = in.GetAllowLockout()
 	finishFromSetACL(out, in)
 	return out
 }
@@ -910,7 +910,7 @@ func toKeyState(in *engine.KeyState) (out *lockstepv1.KeyState) {
 	out.UntilNs = int64(in.Until)
 	out.Blocked = in.Blocked
 	out.Data = []byte(in.Data)
-	out.Made = in.Made
+	out.Created = in.Created
 	return out
 }
 

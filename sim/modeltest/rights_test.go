@@ -25,7 +25,7 @@ func (w *world) principalOf(p *person) string {
 
 // setACL replaces the access control list by a random one, which mostly leaves an operator.
 func (w *world) setACL(r engine.Request) engine.Command {
-	c := &engine.SetACL{Request: r, Version: w.acl, Sure: !w.chance(5)}
+	c := &engine.SetACL{Request: r, Version: w.acl, AllowLockout: !w.chance(5)}
 	if w.chance(20) {
 		c.Version++
 	}
@@ -71,7 +71,7 @@ func (w *world) setACL(r engine.Request) engine.Command {
 
 // oddACL returns a list with a mistake.
 func (w *world) oddACL(r engine.Request) engine.Command {
-	c := &engine.SetACL{Request: r, Version: w.acl, Sure: true}
+	c := &engine.SetACL{Request: r, Version: w.acl, AllowLockout: true}
 	rule := rights.Rule{Principal: "p", Path: "/a", Verbs: rights.Read}
 	switch w.rng.IntN(8) {
 	case 0:

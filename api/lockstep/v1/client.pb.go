@@ -3871,7 +3871,7 @@ type ChangeKeys struct {
 	// 1 to 64 keys in the order of their paths. All paths have the same number of segments, at most 8.
 	Keys []*KeyChange `protobuf:"bytes,3,rep,name=keys,proto3" json:"keys,omitempty"`
 	// The request was sent before, and its outcome is unknown. It then takes a log entry, after which no copy has an effect.
-	Again bool `protobuf:"varint,4,opt,name=again,proto3" json:"again,omitempty"`
+	IsRetry bool `protobuf:"varint,4,opt,name=is_retry,json=isRetry,proto3" json:"is_retry,omitempty"`
 	// The caller polls for one free key. While that changes hands quickly, the leader may let the request wait for up to 50 ms.
 	Polls         bool `protobuf:"varint,5,opt,name=polls,proto3" json:"polls,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3929,9 +3929,9 @@ func (x *ChangeKeys) GetKeys() []*KeyChange {
 	return nil
 }
 
-func (x *ChangeKeys) GetAgain() bool {
+func (x *ChangeKeys) GetIsRetry() bool {
 	if x != nil {
-		return x.Again
+		return x.IsRetry
 	}
 	return false
 }
@@ -4131,7 +4131,7 @@ type KeyState struct {
 	Blocked bool   `protobuf:"varint,3,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	Data    []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
 	// This request created the key.
-	Made          bool `protobuf:"varint,5,opt,name=made,proto3" json:"made,omitempty"`
+	Created       bool `protobuf:"varint,5,opt,name=created,proto3" json:"created,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4194,9 +4194,9 @@ func (x *KeyState) GetData() []byte {
 	return nil
 }
 
-func (x *KeyState) GetMade() bool {
+func (x *KeyState) GetCreated() bool {
 	if x != nil {
-		return x.Made
+		return x.Created
 	}
 	return false
 }
@@ -8154,7 +8154,7 @@ type SetACL struct {
 	Version uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	// The client accepts that it loses its own rights as an operator, or that rights are no longer
 	// checked.
-	Sure bool `protobuf:"varint,4,opt,name=sure,proto3" json:"sure,omitempty"`
+	AllowLockout bool `protobuf:"varint,4,opt,name=allow_lockout,json=allowLockout,proto3" json:"allow_lockout,omitempty"`
 	// A password to issue (with hash) or to revoke. Otherwise it has only id, expires and networks, and replaces these limits.
 	Password      *Password `protobuf:"bytes,5,opt,name=password,proto3" json:"password,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -8212,9 +8212,9 @@ func (x *SetACL) GetVersion() uint64 {
 	return 0
 }
 
-func (x *SetACL) GetSure() bool {
+func (x *SetACL) GetAllowLockout() bool {
 	if x != nil {
-		return x.Sure
+		return x.AllowLockout
 	}
 	return false
 }
@@ -11622,13 +11622,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\"$\n" +
 	"\n" +
 	"AwaitLease\x12\x16\n" +
-	"\x06secret\x18\x01 \x01(\fR\x06secret\"\x92\x01\n" +
+	"\x06secret\x18\x01 \x01(\fR\x06secret\"\x97\x01\n" +
 	"\n" +
 	"ChangeKeys\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12*\n" +
-	"\x04keys\x18\x03 \x03(\v2\x16.lockstep.v1.KeyChangeR\x04keys\x12\x14\n" +
-	"\x05again\x18\x04 \x01(\bR\x05again\x12\x14\n" +
+	"\x04keys\x18\x03 \x03(\v2\x16.lockstep.v1.KeyChangeR\x04keys\x12\x19\n" +
+	"\bis_retry\x18\x04 \x01(\bR\aisRetry\x12\x14\n" +
 	"\x05polls\x18\x05 \x01(\bR\x05polls\"\xdf\x01\n" +
 	"\tKeyChange\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
@@ -11643,13 +11643,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12)\n" +
 	"\x04keys\x18\x02 \x03(\v2\x15.lockstep.v1.KeyStateR\x04keys\x12\x17\n" +
 	"\atime_ns\x18\x03 \x01(\x03R\x06timeNs\x121\n" +
-	"\bposition\x18\x04 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"}\n" +
+	"\bposition\x18\x04 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\x83\x01\n" +
 	"\bKeyState\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x19\n" +
 	"\buntil_ns\x18\x02 \x01(\x03R\auntilNs\x12\x18\n" +
 	"\ablocked\x18\x03 \x01(\bR\ablocked\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\x12\x12\n" +
-	"\x04made\x18\x05 \x01(\bR\x04made\"M\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\x12\x18\n" +
+	"\acreated\x18\x05 \x01(\bR\acreated\"M\n" +
 	"\vShareScript\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\fR\x04text\x12\x12\n" +
 	"\x04sha1\x18\x02 \x01(\tR\x04sha1\x12\x16\n" +
@@ -11972,12 +11972,12 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\aexpires\x18\x05 \x01(\x03R\aexpires\x12\x1a\n" +
 	"\bnetworks\x18\x06 \x03(\tR\bnetworks\x12\x12\n" +
 	"\x04hash\x18\a \x01(\fR\x04hash\x12\x16\n" +
-	"\x06revoke\x18\b \x01(\bR\x06revoke\"\xc1\x01\n" +
+	"\x06revoke\x18\b \x01(\bR\x06revoke\"\xd2\x01\n" +
 	"\x06SetACL\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\"\n" +
 	"\x03acl\x18\x02 \x01(\v2\x10.lockstep.v1.ACLR\x03acl\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x12\n" +
-	"\x04sure\x18\x04 \x01(\bR\x04sure\x121\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\x12#\n" +
+	"\rallow_lockout\x18\x04 \x01(\bR\fallowLockout\x121\n" +
 	"\bpassword\x18\x05 \x01(\v2\x15.lockstep.v1.PasswordR\bpassword\"\r\n" +
 	"\vListMembers\"\xfc\x02\n" +
 	"\fChangeMember\x128\n" +
