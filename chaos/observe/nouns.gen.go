@@ -184,7 +184,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			SeenThrough:  positionOf(b.SetAcl.GetHeader().GetSeenThrough()),
 			ACL:          aclOf(b.SetAcl.GetAcl()),
 			Version:      b.SetAcl.GetVersion(),
-			Sure:         b.SetAcl.GetSure(),
+			AllowLockout: b.SetAcl.GetAllowLockout(),
 		}
 	case *lockstepv1.ClientFrame_AcquireLease:
 		return history.Command{
@@ -218,10 +218,10 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		}
 	case *lockstepv1.ClientFrame_ChangeKeys:
 		return history.Command{
-			Kind:  history.CommandChangeKeys,
-			Label: b.ChangeKeys.GetLabel(),
-			Keys:  history.ListOf(each(b.ChangeKeys.GetKeys(), keyChangeOf)...),
-			Again: b.ChangeKeys.GetAgain(),
+			Kind:    history.CommandChangeKeys,
+			Label:   b.ChangeKeys.GetLabel(),
+			Keys:    history.ListOf(each(b.ChangeKeys.GetKeys(), keyChangeOf)...),
+			IsRetry: b.ChangeKeys.GetIsRetry(),
 		}
 	case *lockstepv1.ClientFrame_BindSession:
 		return history.Command{
@@ -475,7 +475,7 @@ func keyStateOf(m *lockstepv1.KeyState) history.KeyState {
 		Until:   time.Duration(m.GetUntilNs()),
 		Blocked: m.GetBlocked(),
 		Data:    string(m.GetData()),
-		Made:    m.GetMade(),
+		Created: m.GetCreated(),
 	}
 }
 

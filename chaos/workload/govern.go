@@ -40,5 +40,5 @@ func Govern(ctx context.Context, c *client.Client, list fault.AccessList) error 
 	if err != nil {
 		return err
 	}
-	return admin.New(c).SetACL(ctx, next, now.Version, true /* sure */)
+	return admin.New(c).SetACL(ctx, next, now.Version, true /* allowLockout */)
 }

@@ -47,7 +47,7 @@ func TestOperatorsManagePasswordsAtTheSameTime(t *testing.T) {
 		require.NoError(t, err)
 		_, err = admin.New(ops).RevokePassword(ctx, before.Passwords[0].ID)
 		require.ErrorIs(t, err, client.ErrInvalid)
-		require.NoError(t, admin.New(ops).SetACL(ctx, before.ACL, before.Version+2, false /* sure */))
+		require.NoError(t, admin.New(ops).SetACL(ctx, before.ACL, before.Version+2, false /* allowLockout */))
 		after, err := admin.New(ops).Access(ctx)
 		require.NoError(t, err)
 		assert.Equal(t, want, after.Passwords, "an old list neither drops passwords nor brings one back")

@@ -45,9 +45,9 @@ type Command struct {
 	Now           bool              `json:"now,omitzero"`
 	Number        uint64            `json:"number,omitzero"`
 	ACL           ACL               `json:"acl,omitzero"`
-	AllowLockout          bool              `json:"sure,omitzero"`
+	AllowLockout  bool              `json:"allow_lockout,omitzero"`
 	Keys          List[KeyChange]   `json:"keys,omitzero"`
-	IsRetry         bool              `json:"again,omitzero"`
+	IsRetry       bool              `json:"is_retry,omitzero"`
 	ForHold       bool              `json:"for_hold,omitzero"`
 	Stale         time.Duration     `json:"stale_ns,omitzero"`
 	Limit         uint32            `json:"limit,omitzero"`
@@ -318,7 +318,7 @@ type KeyState struct {
 	Until   time.Duration `json:"until_ns,omitzero"`
 	Blocked bool          `json:"blocked,omitzero"`
 	Data    string        `json:"data,omitzero"`
-	Created    bool          `json:"made,omitzero"`
+	Created bool          `json:"created,omitzero"`
 }
 
 // LockDelay is lockstep.v1.LockDelay, whose comments describe the fields.

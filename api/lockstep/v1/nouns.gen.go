@@ -552,7 +552,7 @@ func (x *ChangeKeys) encode(e *encoder) {
 		element.encode(e)
 		e.end(begin)
 	}
-	e.number(32, protowire.EncodeBool(x.Again))
+	e.number(32, protowire.EncodeBool(x.IsRetry))
 	e.number(40, protowire.EncodeBool(x.Polls))
 }
 
@@ -569,7 +569,7 @@ func (x *ChangeKeys) decode(d *decoder) {
 			element.decode(d)
 			d.leave(rest)
 		case 32:
-			x.Again = d.number() != 0
+			x.IsRetry = d.number() != 0
 		case 40:
 			x.Polls = d.number() != 0
 		default:
@@ -669,7 +669,7 @@ func (x *KeyState) encode(e *encoder) {
 	e.number(16, uint64(x.UntilNs))
 	e.number(24, protowire.EncodeBool(x.Blocked))
 	e.data(34, x.Data)
-	e.number(40, protowire.EncodeBool(x.Made))
+	e.number(40, protowire.EncodeBool(x.Created))
 }
 
 func (x *KeyState) decode(d *decoder) {
@@ -684,7 +684,7 @@ func (x *KeyState) decode(d *decoder) {
 		case 34:
 			x.Data = d.data()
 		case 40:
-			x.Made = d.number() != 0
+			x.Created = d.number() != 0
 		default:
 			d.giveUp()
 		}
