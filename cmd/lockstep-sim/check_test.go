@@ -46,7 +46,7 @@ func TestCheck(t *testing.T) {
 		{"kept", storedHistory, 0, "PORC      ok         19 checks", "verdict=ok"},
 		{"granted twice", twice(t), 10, "SAFETY: PORC, WIT found violations", "verdict=safety"},
 		{"empty", empty, 14, "VACUOUS: the history is empty", "verdict=vacuous"},
-		{"without its end", lied(t, `"name":"end"`, `"name":"settled"`, 1), 14, "VACUOUS: the history has no end", "verdict=vacuous"},
+		{"without its end", lied(t, `"name":"end"`, `"name":"settled"`, 1), 14, "VACUOUS: the history is incomplete", "verdict=vacuous"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out, errs bytes.Buffer

@@ -65,13 +65,13 @@ func TestRaftCatches(t *testing.T) {
 			restored.NoteIndex(3)
 			i.Restored("n1", restored)
 		}},
-		{"an entry that is not the same everywhere", "LogsMatch", "entry 2 of term 1 is", func(t *testing.T, i *Checker) {
+		{"an entry that is not the same everywhere", "LogsMatch", "entry 2 of term 1 has checksum", func(t *testing.T, i *Checker) {
 			store(t, watched(i, "n1"), entry(1, 1, "a"), entry(2, 1, "b"))
 			store(t, watched(i, "n2"), entry(1, 1, "a"), entry(2, 1, "c"))
 		}},
 		{
 			"equal entries after different ones", "LogsMatch",
-			"before entry 2 of term 2 stands one of term 2 in the log of n2 and of term 1 in that of n1", func(t *testing.T, i *Checker) {
+			"entry 2 of term 2 follows an entry of term 2 on n2, but one of term 1 on n1", func(t *testing.T, i *Checker) {
 				store(t, watched(i, "n1"), entry(1, 1, "a"), entry(2, 2, "b"))
 				store(t, watched(i, "n2"), entry(1, 2, "a"), entry(2, 2, "b"))
 			},

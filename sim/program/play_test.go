@@ -29,7 +29,7 @@ func TestRunThatNeverEndsIsEnded(t *testing.T) {
 			<-over
 			return nemesis.Outcome{}, nil
 		}), 7*time.Minute, &log)
-		assert.Contains(t, r.Broken, "the run did not finish: after 7m0s of virtual time")
+		assert.Contains(t, r.Broken, "the run did not finish: still running after 7m0s of virtual time")
 		assert.Equal(t, 7*time.Minute, time.Since(began)) //nolint:forbidigo // the bubble's
 		assert.Contains(t, log.String(), "TestRunThatNeverEndsIsEnded", "the stacks show who waits")
 	})

@@ -83,13 +83,13 @@ func TestFailureIsReproducedWithRetries(t *testing.T) {
 	r, _, out := hunted(t, fast, newWorld(nil))
 	require.Len(t, r.Failures, 2, out)
 	assert.LessOrEqual(t, r.Failures[1].Left, 2)
-	assert.Contains(t, out, "none of which can be repeated exactly")
+	assert.Contains(t, out, "which cannot be repeated exactly")
 }
 
 func TestFailureThatDoesNotComeBackIsKept(t *testing.T) {
 	r, dir, out := hunted(t, newWorld(once), nil)
 	require.Len(t, r.Failures, 1)
-	assert.Contains(t, out, "it did not come back")
+	assert.Contains(t, out, "not reproduced")
 	assert.FileExists(t, filepath.Join(dir, "seed-1", HistoryFile))
 	assert.FileExists(t, filepath.Join(dir, "seed-1", DrawnFile))
 	assert.NoFileExists(t, filepath.Join(dir, "seed-1", ShrunkFile), "nothing was shrunk")

@@ -75,7 +75,7 @@ if probe.Active("too-few") {
 		"--- c.go one\n-\treturn 1\n":                  "c.go",
 		"--- a.go two\n-\treturn 1\n":                  "no function two",
 		"--- a.go one\n-\treturn 2\n":                  "0 times",
-		"--- a.go one\n \treturn 1\n":                  "leaves everything as it is",
+		"--- a.go one\n \treturn 1\n":                  "changes nothing",
 		"--- a.go one\n-func one() int {\n+func() {\n": "signature",
 	} {
 		m, err := parse("wrong", head+text)
@@ -88,12 +88,12 @@ if probe.Active("too-few") {
 func TestPatchesAreChecked(t *testing.T) {
 	for text, want := range map[string]string{
 		"It is wrong.\n": "empty line",
-		"It is wrong.\nNeeds: x\n\n--- a.go f\n-x\n":                 "which oracles",
-		"It is wrong.\nNeeds: x\nCaught by: ALL\n\n--- a.go f\n-x\n": "no oracle",
+		"It is wrong.\nNeeds: x\n\n--- a.go f\n-x\n":                 "a Caught by or Test line",
+		"It is wrong.\nNeeds: x\nCaught by: ALL\n\n--- a.go f\n-x\n": "unknown oracle",
 		"It is wrong.\nNeed: x\n\n--- a.go f\n-x\n":                  "line 2",
 		head:                         "changes nothing",
 		head + "-x\n":                "before the first function",
-		head + "--- a.go f\nx\n":     "none of space",
+		head + "--- a.go f\nx\n":     "must begin with a space",
 		head + "+++ a.go\npackage\n": "does not begin with +",
 	} {
 		_, err := parse("wrong", text)

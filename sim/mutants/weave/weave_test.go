@@ -2,8 +2,9 @@ package main
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
-	"runtime"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,7 +15,9 @@ import (
 
 func TestRuntimeTableIsFoundOrSaidToBeMissing(t *testing.T) {
 	o := catalog.Overlay{Replace: map[string]string{}}
-	require.NoError(t, idleMutexes(o, runtime.GOROOT(), t.TempDir())) //nolint:staticcheck // the test runs where Go is installed
+	root, err := exec.Command("go", "env", "GOROOT").Output() // runtime.GOROOT is empty with -trimpath
+	require.NoError(t, err)
+	require.NoError(t, idleMutexes(o, strings.TrimSpace(string(root)), t.TempDir()))
 	require.Len(t, o.Replace, 1)
 
 	other := t.TempDir()
