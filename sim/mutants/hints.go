@@ -147,7 +147,6 @@ var hints = map[string]hint{
 	"sessions-show-hidden": {limits: plan.Limits{Calm: true}, adjust: all(hot, countingSessions, with(
 		"at=3s for=8s rights who=client may=acquire at=/a/b all=nothing",
 	))},
-	"watch-shows-hidden": {limits: plan.Limits{Habits: []string{"watcher"}, Kinds: []string{"rights"}}},
 
 	// These show only in a small directed plan, which replaces the drawn one.
 	"grant-renews-session":           {adjust: directed("unheard")},
