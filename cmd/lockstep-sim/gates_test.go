@@ -89,7 +89,7 @@ func TestPlansThatMissTheirExpectationsFail(t *testing.T) {
 		"verdict":  "# mutant release-ignores-count expect liveness\n" + once,
 		"silence":  "# mutant release-ignores-count expect WIT\n" + once,
 		"oracle":   "# mutant release-ignores-count expect WATCH\n" + taken,
-		"needless": "# mutant release-ignores-count expect only PORC\n" + taken,
+		"needless": "# mutant token-counter-per-lock expect only FENCE\n" + once + "step c1/w1 think=50ms acquire keep=10ms\n",
 	} {
 		file(t, dir, name+".plan", text+"set voters=1\n")
 	}
@@ -106,7 +106,7 @@ func TestPlansThatMissTheirExpectationsFail(t *testing.T) {
 		`verdict.plan: .* the verdict is ok instead of liveness`,
 		`silence.plan: .* nothing was found: the verdict is ok`,
 		`oracle.plan: .* WATCH found nothing, but `,
-		`needless.plan: .* PORC is not needed`,
+		`needless.plan: .* FENCE is not needed`,
 		`5 of 6 plans`,
 	} {
 		assert.Regexp(t, want, says)
