@@ -326,16 +326,17 @@ chaos-nightly: chaos-canary ## written plans on real processes, 30 s each, and a
 	@failed=; for plan in sim/testdata/chaos/*.plan; do $(SIM) chaos --strict --plan $$plan || failed+=" $$plan"; done; \
 	  [ -z "$$failed" ] || { echo "!!! failed:$$failed"; exit 1; }
 
-# Any 16 consecutive seeds include all four transports. Seeds 1 (plain) and 16 (QUIC and TLS) run twice.
+# Any 16 consecutive seeds include all four transports. Seeds 1 and 9 run twice.
 .PHONY: sim-ci
 sim-ci: build guest ## seeds 1 to 16 break no guarantee, and two of them repeat exactly
-	@$(SIM) swarm --from 1 --seeds 16 --again 15 --no-gates $(SIM_ARGS)
+	@$(SIM) swarm --from 1 --seeds 16 --again 8 --no-gates $(SIM_ARGS)
 
 # `make reaches` checks the marks that written plans claim. Only the guest can show that runs repeat exactly.
 .PHONY: sim-nightly
 sim-nightly: build guest native ## 300 fresh seeds, and more until every fault has occurred and every coverage mark was reached
 	@status=0; \
-	  $(SIM) swarm --seeds 10 --again 1 --no-gates $(SIM_ARGS) || status=$$?; \
+	  $(SIM) swarm --seeds 8 --again 1 --no-gates $(SIM_ARGS) || status=$$?; \
+	  $(SIM) swarm --seeds 2 --again 1 --no-gates --transport auto --time 10s $(SIM_ARGS) || status=$$?; \
 	  $(SIM) swarm --native $(NATIVE) --seeds 300 --coverage --extra-seeds 2700 \
 	    --except-marks-of sim/testdata/plans,chaos/plan/directed $(SIM_ARGS) && exit $$status
 
