@@ -308,12 +308,13 @@ chaos: build woven ## faults on real processes for TIME (1m): kills, stops, cuts
 	@$(SIM) chaos --time $(or $(TIME),1m) $(if $(SEED),--seed $(SEED)) $(CHAOS_ARGS)
 
 # The judges of real processes can fail: a bug in the nodes is caught.
+CANARY_PLAN = sim/testdata/chaos/$(if $(RUN),cloned_and_wiped_disks,leader_dies_while_a_holder_is_paused).plan
 .PHONY: chaos-canary
 chaos-canary: build woven ## real processes with a mutant (RUN=name): an oracle must catch it; and without clients
 	@mkdir -p $(BIN)/chaos
 	$(GO_BUILD) -tags probes -overlay $(MUTANTS) -o $(BIN)/chaos/lockstepd ./cmd/lockstepd
 	@for attempt in 1 2 3 4; do status=0; \
-	    $(SIM) chaos --plan sim/testdata/chaos/cloned_and_wiped_disks.plan --with-mutant $(or $(RUN),old-deadlines-after-election) --out $(BIN)/chaos/canary || status=$$?; \
+	    $(SIM) chaos --plan $(CANARY_PLAN) --with-mutant $(or $(RUN),old-deadlines-after-election) --out $(BIN)/chaos/canary || status=$$?; \
 	    [ $$status = 0 ] || break; \
 	  done; \
 	  if [ $$status != 10 ]; then echo "!!! the mutant was not caught"; exit 1; fi; echo 'caught, as it must be'
@@ -322,7 +323,7 @@ chaos-canary: build woven ## real processes with a mutant (RUN=name): an oracle 
 	  if [ $$status != 14 ]; then echo "!!! a run without clients ended with $$status, not as vacuous"; exit 1; fi; echo 'a run without clients is vacuous, as it must be'
 
 .PHONY: chaos-nightly
-chaos-nightly: chaos-canary ## written plans on real processes, 30 s each, and a mutant that they must catch
+chaos-nightly: chaos-canary ## written plans on real processes, and a mutant that they must catch
 	@failed=; for plan in sim/testdata/chaos/*.plan; do $(SIM) chaos --strict --plan $$plan || failed+=" $$plan"; done; \
 	  [ -z "$$failed" ] || { echo "!!! failed:$$failed"; exit 1; }
 
