@@ -110,8 +110,8 @@ func TestSeveralLocksThatMakeNoSense(t *testing.T) {
 			"one twice":                {several("/a", "/b", "/a"), "/a is named twice"},
 			"too many":                 {many, "at most 64"},
 			"no path":                  {several("/a", "b"), "does not begin with a slash"},
-			"permits of nothing":       {[]client.LockRequest{{Path: "/a"}, {Path: "/b", Permits: 3}}, "3 permits of 0"},
-			"a mode that there is not": {[]client.LockRequest{{Path: "/a"}, {Path: "/b", Mode: 99}}, "no mode 99"},
+			"permits of nothing":       {[]client.LockRequest{{Path: "/a"}, {Path: "/b", Permits: 3}}, "3 of 0 permits"},
+			"a mode that there is not": {[]client.LockRequest{{Path: "/a"}, {Path: "/b", Mode: 99}}, "unknown mode 99"},
 		} {
 			_, err := s.Locks(r.requested).Acquire(t.Context())
 			require.ErrorIs(t, err, client.ErrInvalid, name)

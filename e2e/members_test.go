@@ -240,7 +240,7 @@ func TestAddingAStrangerSaysWhyItWaits(t *testing.T) {
 	require.NoError(t, pki.IssueNode(authority, folder, stranger.Name, nil, valid))
 	stranger.Start(t)
 	add := c.CLI(t, "members", "add", stranger.Name, stranger.Address)
-	assert.Contains(t, add.Line(t, "n2 runs, but cannot join"), "unknown certificate authority")
+	assert.Contains(t, add.Line(t, "n2 is running, but cannot join"), "unknown certificate authority")
 	add.Signal(t, 2)
 	assert.Equal(t, 130, add.Wait(t))
 }

@@ -48,7 +48,7 @@ func TestOperatorRunsARedisPort(t *testing.T) {
 	bare.NextProtos, bare.Certificates, bare.GetClientCertificate = nil, nil, nil
 	ci, operator := inlineRedis(t, follower.Redis, bare), inlineRedis(t, follower.Redis, own.ClientTLS("any"))
 
-	assert.Regexp(t, "^-ERR .*only TLS: use rediss://", inlineRedis(t, follower.Redis, nil)("PING"))
+	assert.Regexp(t, "^-ERR .*requires TLS: use rediss://", inlineRedis(t, follower.Redis, nil)("PING"))
 	assert.Regexp(t, "^-NOAUTH", ci("SET job hidden NX"))
 	require.Equal(t, "+OK", ci("AUTH "+password))
 	require.Equal(t, "+OK", operator("SET other hidden"))

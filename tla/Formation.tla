@@ -38,7 +38,7 @@
 (* on it.                                                                  *)
 (*                                                                         *)
 (* STANDS FOR.  nodes/identity, nodes/group/raftwire (members.go,          *)
-(* voters.go), nodes (members.go, members_settle.go).                      *)
+(* voters.go), nodes (members.go, members_reconcile.go).                      *)
 (***************************************************************************)
 EXTENDS Naturals, Sequences, FiniteSets
 

@@ -34,7 +34,7 @@
 (* an election.  Followers receive the whole log of the leader, failed     *)
 (* elections have no effect, and all other entries of a term are one.      *)
 (*                                                                         *)
-(* STANDS FOR.  nodes (members.go, members_settle.go, rails.go),           *)
+(* STANDS FOR.  nodes (members.go, members_reconcile.go, members_checks.go),           *)
 (* nodes/group/raftwire (standin.go, voters.go), nodes/identity            *)
 (* (members.go).                                                           *)
 (***************************************************************************)

@@ -144,7 +144,7 @@ func TestValidate(t *testing.T) {
 		{"no key", "  key: /etc/lockstep/node-key.pem\n", "", "tls.key: is missing"},
 		{"Redis on the node's port", "log:", "redis: {listen: ':7411'}\nlog:", "redis.listen: uses the same port as listen"},
 		{"Redis for everybody", "log:", "redis: {listen: ':6379', anonymous: app}\nlog:", "may connect in redis.from"},
-		{"Redis as a node", "log:", "redis: {listen: 'localhost:6379', anonymous: node/n1}\nlog:", "are the nodes'"},
+		{"Redis as a node", "log:", "redis: {listen: 'localhost:6379', anonymous: node/n1}\nlog:", "are reserved for nodes"},
 		{"anonymous as a switch", "log:", "redis: {listen: 'localhost:6379', anonymous: false}\nlog:", "is not a Boolean option"},
 		{"no databases", "log:", "redis: {listen: ':6379', databases: 0}\nlog:", "redis.databases: 0 is outside the range"},
 		{"admin key without certificate", "log:", "admin:\n  key: k.pem\nlog:", "admin.certificate: is missing, but admin.key is set"},
