@@ -188,8 +188,8 @@ e2e: service ## real processes, real disks, QUIC: kills, stops, cuts (RUN=regexp
 
 .PHONY: e2e-ci
 e2e-ci: STRICT := 1
-e2e-ci: service ## those of them that need curl, jq or Python, and nothing else
-	@$(E2E) -run 'Readme|ServesHTTP|Curl' -skip '/docs' ./e2e | $(REPORT)
+e2e-ci: service ## the gate's share of them: curl and Python, killed leaders, an upgrade, the command line
+	@$(E2E) -run 'Readme|ServesHTTP|Curl|LeaderKilled|Upgrade|CommandLine$$' -skip '/docs' ./e2e | $(REPORT)
 
 .PHONY: languages
 languages: service ## run all programs of docs/languages.md, also Rust and C#, which e2e leaves out (needs cargo and dotnet)

@@ -19,11 +19,13 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // TestAuthorityReplacedTwelveTimesUnderLoad follows docs/run.md. No client may notice anything:
 // neither one that stays connected, nor one that starts in between.
 func TestAuthorityReplacedTwelveTimesUnderLoad(t *testing.T) {
+	testenv.Slow(t, "runs a long load")
 	const replacements, clients = 12, 8
 	const pause = 20 * time.Millisecond // leaves time for the commands on a small machine
 	c := harness.StartCluster(t, harness.Options{})

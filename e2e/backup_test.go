@@ -20,6 +20,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // takers acquire and release locks until stop, and record the highest token. They survive the loss of the
@@ -56,6 +57,7 @@ func takers(t *testing.T, c *harness.Cluster, highest *atomic.Uint64) (stop func
 // TestOneBackupIsRestoredTwice loses all disks under load, and restores the same backup each time. Tokens
 // rise above everything that was ever issued.
 func TestOneBackupIsRestoredTwice(t *testing.T) {
+	testenv.Slow(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	var highest atomic.Uint64
 	stop := takers(t, c, &highest)

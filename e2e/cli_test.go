@@ -18,11 +18,13 @@ import (
 
 	"lockstep/e2e/harness"
 	"lockstep/internal/pki"
+	"lockstep/internal/testenv"
 	"lockstep/transport/certs"
 )
 
 // TestCommandLine tests the command line on one cluster. Each subtest uses its own paths.
 func TestCommandLine(t *testing.T) {
+	testenv.Slow(t, "runs dozens of commands")
 	c := harness.StartCluster(t, harness.Options{})
 	for _, part := range []struct {
 		name string

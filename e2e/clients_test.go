@@ -25,6 +25,7 @@ type installedClient struct {
 
 // TestClients tests the wheel and the npm package. LOCKSTEP_E2E_PYTHON and LOCKSTEP_E2E_NODE choose other interpreters.
 func TestClients(t *testing.T) {
+	testenv.Slow(t, "packs and installs the clients")
 	for _, program := range []string{"python3", "flit", "node", "npm"} {
 		testenv.Program(t, program)
 	}

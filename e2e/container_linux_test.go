@@ -14,11 +14,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // TestFirstProcessOfAContainer runs a node as process 1, as a user without rights. The kernel ignores
 // signals that such a process does not handle, and makes it the parent of all orphans.
 func TestFirstProcessOfAContainer(t *testing.T) {
+	testenv.Program(t, "nsenter")
+	if out, err := exec.Command("unshare", "--user", "--map-root-user", "--pid", "--fork", "true").CombinedOutput(); err != nil {
+		t.Skipf("needs unshare and user namespaces: %s", out)
+	}
 	layout, plan := harness.Prepare(t, t.TempDir(), 1)
 	program := harness.Binary(t, "lockstepd")
 	node := exec.CommandContext(t.Context(), program, "serve", "--config", layout.Config("n1"))

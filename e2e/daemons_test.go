@@ -12,11 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // A command starts a daemon, as a deployment restarts a CI runner. The daemon keeps the command's environment, but does not
 // run under its lock: neither may it go on without the lock, nor is it refused as if it waited for itself.
 func daemonsRunUnderNoLock(t *testing.T, c *harness.Cluster) {
+	testenv.Program(t, "setsid")
 	lockstep, dir := harness.Binary(t, "lockstep"), t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
 	read := func(name string) string {

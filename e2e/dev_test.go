@@ -111,7 +111,7 @@ func TestNodesDieWithTheirSupervisor(t *testing.T) {
 }
 
 // optionalProgram matches the programs in the documentation that a machine may lack.
-var optionalProgram = regexp.MustCompile(`\b(curl|jq|python3)\b`)
+var optionalProgram = regexp.MustCompile(`\b(curl|jq|openssl|python3)\b`)
 
 var marked = regexp.MustCompile("(?s)<!-- run -->\n```sh\n(.*?)```")
 

@@ -16,12 +16,14 @@ import (
 
 	"lockstep/client"
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // TestEachCommandTakesEffectOnceWhileConnectionsAreCut cuts all connections of clients and nodes at
 // random moments while clients count. An owner that acquires again increments its count by exactly
 // one, however often the request was retried.
 func TestEachCommandTakesEffectOnceWhileConnectionsAreCut(t *testing.T) {
+	testenv.Slow(t, "runs a long load")
 	const clients, leastRounds, leastCuts = 6, 30, 40
 	c := harness.StartCluster(t, harness.Options{Relayed: true})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)

@@ -19,6 +19,7 @@ import (
 	"lockstep/client"
 	"lockstep/docs/snippet"
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 const clientPage = "docs/client.md"
@@ -60,6 +61,7 @@ grant ended /orders/42`,
 // TestClientPageRuns runs every example of docs/client.md on a cluster. Each must do what the text
 // beside it says.
 func TestClientPageRuns(t *testing.T) {
+	testenv.Slow(t, "follows a whole page of the documentation")
 	text, err := os.ReadFile(filepath.Join("..", clientPage))
 	require.NoError(t, err)
 	c := harness.StartCluster(t, harness.Options{})

@@ -17,11 +17,13 @@ import (
 
 	"lockstep/client"
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // TestLeaderKilledFiveTimesWhile50ClientsShare10Locks checks exclusion by validity, fencing and
 // liveness while the leader is killed five times with SIGKILL.
 func TestLeaderKilledFiveTimesWhile50ClientsShare10Locks(t *testing.T) {
+	testenv.Slow(t, "runs a long load")
 	const clients, locks, connections, kills, least = 50, 10, 5, 5, 5
 	c := harness.StartCluster(t, harness.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -182,6 +184,7 @@ func TestAllNodesKilledAtOnceAndRestarted(t *testing.T) {
 // TestCommandUnderALockOutlivesTheLeader uses the default TTL, with which a change of leader ends
 // before any client has to be warned.
 func TestCommandUnderALockOutlivesTheLeader(t *testing.T) {
+	testenv.Slow(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	for range 2 {
 		leader := c.WaitLeader(t)
@@ -200,6 +203,7 @@ func TestCommandUnderALockOutlivesTheLeader(t *testing.T) {
 // TestNodesDown checks that the loss of one node changes nothing, that the loss of two is reported,
 // and that the return of one restores the service.
 func TestNodesDown(t *testing.T) {
+	testenv.Slow(t, "waits for timeouts")
 	c := harness.StartCluster(t, harness.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

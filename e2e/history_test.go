@@ -17,6 +17,7 @@ import (
 
 	"lockstep/client/admin"
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 func history(t *testing.T, c *harness.Cluster, args ...string) admin.History {
@@ -32,6 +33,7 @@ func history(t *testing.T, c *harness.Cluster, args ...string) admin.History {
 // TestHistoryNamesWhoBrokeALock takes a lock away while one node is down. The holder, the operator who looks
 // later, and the node that was down must all learn who did it.
 func TestHistoryNamesWhoBrokeALock(t *testing.T) {
+	testenv.Slow(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	down := c.Followers(c.WaitLeader(t))[0]
 	down.Kill(t)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // TestJobs tests what scripts rely on. Each subtest has a namespace of its own.
@@ -117,6 +118,7 @@ func reentrantVariables(t *testing.T, c *harness.Cluster) {
 
 // A daemon takes a lock of its own, and runs a job with --reentrant. The job lives on only if it uses no lock further out.
 func reentrantEnds(t *testing.T, c *harness.Cluster) {
+	testenv.Program(t, "setsid")
 	for uses, want := range map[string]string{"outer": "ended", "own": "lives"} {
 		jobEnds(t, c, strings.NewReplacer("NS", "/ends-"+uses, "USES", uses).Replace(`
 mkfifo begun go said

@@ -16,6 +16,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // envAllLanguages adds the slow languages, and makes a missing program a failure; `make languages` sets it.
@@ -56,6 +57,7 @@ var languageExample = regexp.MustCompile("(?s)\n### ([^\n]+)\n[^#]*?\n```\\w+\n(
 
 // The programs of docs/languages.md run as they are written, except for the address.
 func TestExamplesOfEveryLanguage(t *testing.T) {
+	testenv.Slow(t, "follows a whole page of the documentation")
 	page, err := os.ReadFile("../docs/languages.md")
 	require.NoError(t, err)
 	examples := languageExample.FindAllStringSubmatch(string(page), -1)

@@ -17,6 +17,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/e2e/harness"
 	"lockstep/internal/pki"
+	"lockstep/internal/testenv"
 	"lockstep/transport/certs"
 )
 
@@ -37,6 +38,7 @@ func members(t *testing.T, c *harness.Cluster) map[string]admin.MemberInfo {
 // TestWipedNodeIsReplaced follows the steps of an operator whose node has lost its disk: read the
 // node's message and do what it says.
 func TestWipedNodeIsReplaced(t *testing.T) {
+	testenv.Slow(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	leader := c.WaitLeader(t)
 	wiped, other := c.Followers(leader)[0], c.Followers(leader)[1]
@@ -81,6 +83,7 @@ func TestWipedNodeIsReplaced(t *testing.T) {
 // TestFoundingNodeMoves starts a node at a new address. Its configuration still lists the members with which it formed the
 // cluster, at their old addresses.
 func TestFoundingNodeMoves(t *testing.T) {
+	testenv.Slow(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	moved := c.Followers(c.WaitLeader(t))[0]
 	file := filepath.Join(c.Data, moved.Name, "node.yaml")
@@ -99,6 +102,7 @@ func TestFoundingNodeMoves(t *testing.T) {
 }
 
 func TestFourthNodeIsAdded(t *testing.T) {
+	testenv.Slow(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	fourth := c.Spare(t)
 	add := c.CLI(t, "members", "add", fourth.Name, fourth.Address)
@@ -128,6 +132,7 @@ func TestFourthNodeIsAdded(t *testing.T) {
 
 // TestClusterRecoversFromOneDisk follows the steps of an operator who has lost two of three disks.
 func TestClusterRecoversFromOneDisk(t *testing.T) {
+	testenv.Slow(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	leader := c.WaitLeader(t)
 	code, out := c.Run(t, "set", "/config", "precious")
@@ -227,6 +232,7 @@ func TestEveryChangeOfTheMembersIsRecorded(t *testing.T) {
 // A node with a certificate of another authority runs, but no member can connect to it. The command that waits for it
 // says so.
 func TestAddingAStrangerSaysWhyItWaits(t *testing.T) {
+	testenv.Slow(t, "waits for timeouts")
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	stranger := c.Spare(t)
 	other, valid := t.TempDir(), certs.Validity{Now: time.Now(), For: time.Hour}

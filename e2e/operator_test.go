@@ -15,6 +15,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // ends runs the command line, which must end with the code, and returns its output.
@@ -84,6 +85,7 @@ func TestAllThatIsLeftIsFreedInOneRun(t *testing.T) {
 }
 
 func TestStatusOfASilentNode(t *testing.T) {
+	testenv.Slow(t, "waits for timeouts")
 	c := harness.StartCluster(t, harness.Options{})
 	moved := c.Followers(c.WaitLeader(t))[0]
 	moved.Kill(t)
@@ -102,6 +104,7 @@ func TestStatusOfASilentNode(t *testing.T) {
 }
 
 func TestRestoreShowsInBackupsAndHistory(t *testing.T) {
+	testenv.Slow(t, "restarts nodes many times")
 	dir := t.TempDir()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1, Serve: []string{"--backup-directory", dir, "--backup-every", "6h"}})
 	n, data := c.Nodes[0], filepath.Join(c.Data, "n1", "data")

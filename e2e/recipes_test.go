@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 const recipePage = "docs/command-line.md"
@@ -61,6 +62,7 @@ var codeBlock = regexp.MustCompile("(?ms)^```\\w*\n(.*?)^```$")
 // TestCommandLinePage runs every recipe of docs/command-line.md as the programs do for which it is
 // written: cron, systemd, CI systems, shells and containers.
 func TestCommandLinePage(t *testing.T) {
+	testenv.Slow(t, "follows a whole page of the documentation")
 	page, err := os.ReadFile(filepath.Join("..", recipePage))
 	require.NoError(t, err)
 	blocks := codeBlock.FindAllStringSubmatch(string(page), -1)

@@ -17,9 +17,11 @@ import (
 	"lockstep/client"
 	"lockstep/client/fence"
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 func TestFenceInPostgreSQL(t *testing.T) {
+	testenv.Slow(t, "starts a database server")
 	s := startPostgreSQL(t)
 	s.testFence(t)
 	t.Run("another search path", func(t *testing.T) {
@@ -31,6 +33,7 @@ func TestFenceInPostgreSQL(t *testing.T) {
 }
 
 func TestFenceInMySQL(t *testing.T) {
+	testenv.Slow(t, "starts a database server")
 	s := startMySQL(t)
 	s.testFence(t)
 	t.Run("needs a transaction", func(t *testing.T) {

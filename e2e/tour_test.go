@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 var updateTour = flag.Bool("update", false, "write what the commands of the tour print to docs/tour.md")
@@ -32,6 +33,7 @@ const (
 // TestTourOfOperations runs all commands of the tour in docs/tour.md, in one shell, and compares what
 // they print with the page.
 func TestTourOfOperations(t *testing.T) {
+	testenv.Slow(t, "follows a whole page of the documentation")
 	page, err := os.ReadFile(tourPage)
 	require.NoError(t, err)
 	_, tour, found := strings.Cut(string(page), tourBegins)

@@ -22,6 +22,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // ttl is long enough for a busy machine: the nodes of this test restart several times.
@@ -49,6 +50,7 @@ type upgrade struct {
 // TestUpgradeUnderLoad follows the steps of a rolling upgrade in docs/run.md, with this build as both versions. Each node
 // catches up from a snapshot. Clients use the cluster meanwhile and keep their locks.
 func TestUpgradeUnderLoad(t *testing.T) {
+	testenv.Slow(t, "runs a long load")
 	u := &upgrade{Cluster: harness.StartCluster(t, harness.Options{Serve: snapshotsOften})}
 	stop := u.load(t)
 	waiters := u.hold(t)

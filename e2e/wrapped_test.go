@@ -3,10 +3,13 @@
 package e2e
 
 import (
+	"debug/buildinfo"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -187,7 +190,12 @@ func ignoredSignals(t *testing.T, c *harness.Cluster) {
 	if _, err := os.Stat("/proc/self/status"); err != nil {
 		return
 	}
+	built, err := buildinfo.ReadFile(harness.Binary(t, "lockstep"))
+	require.NoError(t, err)
 	for _, ignored := range []string{"HUP INT", "TERM", "QUIT PIPE", "USR1 USR2 ALRM"} {
+		if ignored != "HUP INT" && !slices.Contains(built.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"}) {
+			t.Skip("needs gcc: without cgo, Go keeps only SIGHUP and SIGINT ignored")
+		}
 		cmd := exec.Command(sh, "-c",
 			"trap '' "+ignored+`; grep SigIgn /proc/self/status; exec "$0" lock /wrapped/ignored -- grep SigIgn /proc/self/status`,
 			harness.Binary(t, "lockstep"))

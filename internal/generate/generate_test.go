@@ -9,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"lockstep/internal/testenv"
 )
 
 const root = "../.."
@@ -39,6 +41,7 @@ func TestFieldWithTwoTypesIsRefused(t *testing.T) {
 }
 
 func TestMistakesAreRefused(t *testing.T) {
+	testenv.Slow(t, "compiles programs")
 	dirs := []string{
 		"api/lockstep/v1", "client", "client/admin", "engine", "engine/mode", "engine/logtime", "engine/queue", "engine/rights", "nodes/wire",
 	}

@@ -10,12 +10,15 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"lockstep/internal/testenv"
 )
 
 const tiny = "lockstep/internal/skips/testdata/tiny"
 
 // Each case checks the output of the go command for a package in testdata.
 func TestVerdict(t *testing.T) {
+	testenv.Slow(t, "runs other tests")
 	const both = tiny + " TestNeedsATool no tool\n" + tiny + " TestHasParts/one no part\n"
 	for name, c := range map[string]struct {
 		folder    string // of testdata
