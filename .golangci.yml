@@ -93,8 +93,8 @@ linters:
   exclusions:
     generated: strict
     rules:
-      # Commands and the files of the audit log live at the edge: they read the real clock and print.
-      - path: ^(cmd|e2e|docs/examples|internal/pki|nodes/disk/auditlog|internal/settings)/
+      # Commands, their libraries and the files of the audit log live at the edge: they read the real clock and print.
+      - path: ^(cmd|e2e|docs/examples|internal/(backups|pki|render|settings)|nodes/disk/auditlog)/
         linters: [forbidigo]
       # "EventQueued: Path, Session, ..." reads better than a sentence in a closed set.
       - linters: [revive]

@@ -59,11 +59,11 @@ func NewCountedWriter(dst io.Writer, limit int, held func(change int)) *FrameWri
 }
 
 // NewWriter is like NewCountedWriter for a writer that has no goroutine of its own.
-func (c *WorkerPool) NewWriter(dst io.Writer, limit int, held func(change int)) *FrameWriter {
+func (p *WorkerPool) NewWriter(dst io.Writer, limit int, held func(change int)) *FrameWriter {
 	if limit <= 0 {
 		panic(fmt.Sprintf("transport: write queue limit %d is not positive", limit))
 	}
-	w := &FrameWriter{dst: dst, limit: limit, pool: c, done: make(chan struct{}), held: held}
+	w := &FrameWriter{dst: dst, limit: limit, pool: p, done: make(chan struct{}), held: held}
 	w.task = w.run
 	return w
 }

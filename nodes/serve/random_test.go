@@ -44,8 +44,6 @@ func requestsAtEngine(t *testing.T, seed uint64) {
 		return e.Apply(engine.Entry{Index: e.Index() + 1, Term: 1, Batch: b}).Results[0]
 	}
 	apply(&engine.BecomeLeader{Node: "n1", Term: 1})
-	if seed%2 > 0 {
-	}
 	names := []string{"ops", "reader", "user", "team", "nobody"}
 	all := make([]*nodestest.Random, len(names))
 	open := func(i int) {
