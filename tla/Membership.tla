@@ -20,13 +20,13 @@
 (* which it denies to shorter logs.                                        *)
 (*                                                                         *)
 (* Nodes exchange messages only with members.  A node knows the members    *)
-(* from its log.  If the log is old, it asks the voters that a stranger    *)
-(* names, because the stranger may lie: it may have the key of a node that *)
+(* from its log.  If the log is old, it asks the voters that a non-member  *)
+(* names, because that sender may lie: it may have the key of a node that  *)
 (* is no member.                                                           *)
 (*                                                                         *)
 (* THE LIMIT.  Machines are lost only while every configuration that may   *)
 (* be in effect keeps a majority of its voters, and no node that missed a  *)
-(* change is left alone with a stranger.                                   *)
+(* change is left alone with a non-member.                                 *)
 (*                                                                         *)
 (* WHAT IT LEAVES OUT.  Disks: Formation specifies how a node returns with *)
 (* another disk.  A node that does not answer is lost for good.  A crash   *)
@@ -117,7 +117,7 @@ Naming(n, other, voters) == {v \in voters \ (lost \cup {n}) :
     /\ other \in DOMAIN Latest(v) /\ Before(log[n], log[v])
     /\ Mutant = "wantsTheSame" => Latest(v) = Latest(other)}
 
-\* The voters that n knows name a stranger. They may not speak for themselves, because they may have been removed.
+\* The voters that n knows name a non-member. They may not speak for themselves, because they may have been removed.
 Vouched(n, other) ==
     LET voters == IF log[n] = << >> THEN {} ELSE Voters(Latest(n))
         voices == Naming(n, other, voters)

@@ -13,7 +13,7 @@ function parsed(file, text, i) {
 
 export function history(file) {
   const lines = readFileSync(file, 'utf8').split('\n').filter(Boolean).map((text, i) => parsed(file, text, i));
-  if (lines[0]?.kind !== 'header') throw new Unplayable(`${file}: does not begin with a header, so it is no history of lockstep-sim`);
+  if (lines[0]?.kind !== 'header') throw new Unplayable(`${file}: does not begin with a header, so it is not a history of lockstep-sim`);
   for (const line of lines) of(known, line.kind, 'the event');
   return lines;
 }

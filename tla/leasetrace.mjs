@@ -7,8 +7,8 @@ import { inTheWay, of, refusals } from './projection.mjs';
 export const claimWithin = 10e9;
 const receiptsKept = 30e9;
 
-// stranger stands for the number of a refused lease, which no answer has.
-const stranger = -1;
+// unknownLease stands for the number of a refused lease, which no answer has.
+const unknownLease = -1;
 
 // Leases follows the leases of one log.
 export class Leases {
@@ -46,7 +46,7 @@ export class Leases {
     if (!inTheWay.has(result.reason)) return of(refusals, result.reason, 'the refusal') && null;
     if (now < (this.#refused.get(command.secret_hash) ?? -Infinity) + receiptsKept) return null; // a receipt has answered
     this.#refused.set(command.secret_hash, now);
-    return { about: { ...command, session: stranger, owner: 1 }, action: 'AcquireRefused' };
+    return { about: { ...command, session: unknownLease, owner: 1 }, action: 'AcquireRefused' };
   }
 
   // cause returns the step that must precede the end of a grant or a wait, or null.

@@ -29,7 +29,7 @@ type Limits struct {
 	Kinds []string
 	// Calm draws no faults at all.
 	Calm bool
-	// MaxClients bounds the number of client processes. MostRate bounds how many operations all
+	// MaxClients bounds the number of client processes. MaxRate bounds how many operations all
 	// workers together begin a second when nothing delays them. 0 means the scene's default.
 	MaxClients, MaxRate int
 	// NoDirected omits the directed plans.

@@ -39,7 +39,7 @@ func (a *Keys) fields() []field.Field {
 		field.Count("count", &a.Count, 1, maxAtOnce, 1),
 		field.Duration("ttl", &a.TTL, time.Millisecond, maxDuration, time.Second),
 		field.Duration("wait", &a.Wait, 0, maxDuration, 0),
-		field.Duration("patience", &a.Timeout, time.Millisecond, maxDuration, 3*time.Second),
+		field.Duration("timeout", &a.Timeout, time.Millisecond, maxDuration, 3*time.Second),
 		field.Count("times", &a.Times, 1, 1000, 1),
 		field.Yes("script", &a.Script), field.Yes("roams", &a.Roams), field.Yes("again", &a.Again),
 		field.Duration("keep", &a.Keep, 0, maxDuration, 0),

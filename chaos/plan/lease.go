@@ -43,7 +43,7 @@ func (a *Lease) fields() []field.Field {
 		field.Count("priority", &a.Priority, 0, maxPriority, 0),
 		bound("wait", &a.Wait, Forever),
 		field.Duration("delay", &a.Delay, 0, maxDuration, 0),
-		field.Duration("patience", &a.Timeout, 0, maxDuration, 0),
+		field.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
 		field.Duration("keep", &a.Keep, 0, maxDuration, 0),
 		field.Duration("act", &a.Act, 0, maxDuration, 0),
 		field.Duration("extend", &a.Extend, 0, maxDuration, 0),

@@ -46,7 +46,7 @@ func (a *AcquireAll) fields() []field.Field {
 		bound("wait", &a.Wait, Forever),
 		field.Duration("hold", &a.Hold, 0, maxDuration, 0),
 		field.Duration("delay", &a.Delay, 0, maxDuration, 0),
-		field.Duration("patience", &a.Timeout, 0, maxDuration, 0),
+		field.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
 		field.Count("owner", &a.Owner, 0, 1<<16, 0),
 		field.Duration("keep", &a.Keep, 0, maxDuration, 0),
 		field.Duration("act", &a.Act, 0, maxDuration, 0),

@@ -48,7 +48,7 @@ type Acquire struct {
 	Hold, Delay time.Duration
 	// Persistent lets a grant with a Hold outlive its session until the hold ends.
 	Persistent bool
-	// Timeout is the timeout of the acquire's context; 0 means none. Plans call it "patience". A short one causes a
+	// Timeout is the timeout of the acquire's context; 0 means none. A short one causes a
 	// cancellation.
 	Timeout time.Duration
 	// Through selects the part of the client to use. DoFunc and Locker acquire and release by
@@ -231,7 +231,7 @@ func (a *Acquire) fields() []field.Field {
 		field.Duration("hold", &a.Hold, 0, maxDuration, 0),
 		field.Duration("delay", &a.Delay, 0, maxDuration, 0),
 		field.Yes("persistent", &a.Persistent),
-		field.Duration("patience", &a.Timeout, 0, maxDuration, 0),
+		field.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
 		field.OneOf("through", &a.Through, throughs, Handle),
 		field.Count("owner", &a.Owner, 0, 1<<16, 0),
 		field.Count("again", &a.Again, 0, 16, 0),
@@ -255,7 +255,7 @@ func (a *Burst) fields() []field.Field {
 		field.Count("owners", &a.Owners, 0, maxBurst, 0),
 		field.Duration("keep", &a.Keep, 0, maxDuration, 0),
 		bound("wait", &a.Wait, Forever),
-		field.Duration("patience", &a.Timeout, 0, maxDuration, 0),
+		field.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
 		field.Yes("apart", &a.Apart), field.Yes("ends", &a.Ends), field.Yes("ranked", &a.Ranked),
 	}
 }
@@ -263,7 +263,7 @@ func (a *Burst) fields() []field.Field {
 func (a *Write) fields() []field.Field {
 	return []field.Field{
 		path("path", &a.Path, "/a"), field.Yes("late", &a.Late), field.Yes("checked", &a.Checked), field.Yes("clear", &a.Clear),
-		field.Duration("patience", &a.Timeout, 0, maxDuration, 0),
+		field.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
 	}
 }
 
@@ -272,7 +272,7 @@ func (a *Read) fields() []field.Field {
 }
 
 func (a *Release) fields() []field.Field {
-	return []field.Field{field.Yes("all", &a.All), field.Duration("patience", &a.Timeout, 0, maxDuration, 0)}
+	return []field.Field{field.Yes("all", &a.All), field.Duration("timeout", &a.Timeout, 0, maxDuration, 0)}
 }
 
 func (*Validate) fields() []field.Field { return nil }

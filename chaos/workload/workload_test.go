@@ -40,7 +40,7 @@ func TestEveryStep(t *testing.T) {
 		step c1/w1 acquire path=/e through=locker keep=10ms
 		step c1/w1 acquire path=/f end=leave
 		step c1/w1 take-over from=c1/w1
-		step c1/w1 acquire path=/f patience=20ms
+		step c1/w1 acquire path=/f timeout=20ms
 		step c1/w1 acquire path=/h wait=0s
 		step c1/w1 burst path=/i size=100
 		step c1/w1 burst path=/i size=5 mode=shared wait=0s

@@ -28,7 +28,7 @@ const (
 
 // huntingDeps returns the dependencies of a hunt. The hunt plays natively, and with exact what it
 // finds. If the native program cannot be used, huntingDeps says so, and the hunt plays everything
-// with exact. The error is that of ctx.
+// with exact. It fails only if ctx ends.
 func (a *app) huntingDeps(ctx context.Context, exact swarm.Play, out io.Writer) (swarm.Deps, error) {
 	deps := a.deps(exact, out)
 	if fast, err := a.fastPlay(ctx); err == nil {

@@ -117,7 +117,7 @@ func (p *goPackage) typeName(t types.Type) string {
 
 func (p *goPackage) imported() string { return strings.Join(slices.Sorted(maps.Keys(p.imports)), "\n") }
 
-// pointee returns the type that t points to, or t if it is no pointer.
+// pointee returns the type that t points to, or t if it is not a pointer.
 func pointee(t types.Type) types.Type {
 	if pointer, is := t.(*types.Pointer); is {
 		return pointer.Elem()

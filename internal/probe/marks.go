@@ -106,7 +106,7 @@ const (
 
 	IdentityJoined
 	IdentityWiped
-	IdentityStranger
+	IdentityNonMember
 	IdentityForeign
 	IdentityRolledBack
 	IdentityReplaced
@@ -295,7 +295,7 @@ var markNames = [lastMark]string{
 	PeersFoundACopy:                "peers: a process was refused because its disk was a copy of the disk of a running node",
 	IdentityJoined:                 "identity: a node with a new disk joined a running cluster",
 	IdentityWiped:                  "identity: a member was refused because it returned with another disk",
-	IdentityStranger:               "identity: a running cluster refused a node that is not a member",
+	IdentityNonMember:              "identity: a running cluster refused a node that is not a member",
 	IdentityForeign:                "identity: nodes of two clusters connected to each other",
 	IdentityRolledBack:             "identity: a node halted because its disk was an old copy",
 	IdentityReplaced:               "identity: a node was refused because another disk had replaced its disk",

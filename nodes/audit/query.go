@@ -113,7 +113,7 @@ func (q *Query) filter() filter {
 // someActions is the largest number of actions for which searching for each is faster than reading all lines.
 const someActions = 8
 
-// mayMatchIn reports whether a text may have a line that mayMatch. It is many times faster than looking at each.
+// mayMatchIn reports whether a block of text may have a line that mayMatch. It is many times faster than looking at each.
 func (f *filter) mayMatchIn(text []byte) bool {
 	has := func(action Action) bool { return bytes.Contains(text, []byte(`"action":"`+string(action)+`"`)) }
 	if has(Gap) {

@@ -57,7 +57,7 @@ func (k *Keeper) unknown(node string) *lockstepv1.Problem {
 
 // notAMember reports that the cluster is running and does not list the node as a member.
 func notAMember(node, cluster string, members []*lockstepv1.DiskMember) *lockstepv1.Problem {
-	probe.Reached(probe.IdentityStranger)
+	probe.Reached(probe.IdentityNonMember)
 	return problem("%s is not a member of cluster %q, which is already running with %s: run `lockstep members add %s ADDRESS` to add it; "+
 		"to form another cluster, give it another name, and members that belong to none", node, cluster, names(members), node)
 }

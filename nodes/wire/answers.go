@@ -54,7 +54,7 @@ func circle(links []engine.Link) string {
 		}
 		fmt.Fprintf(&b, "session %d waits for %s, ", l.Session, l.Path)
 		if l.Token != 0 {
-			// The next owner holds it, or runs inside of an owner that does.
+			// The next owner holds it, or is nested in an owner that does.
 			while := fmt.Sprintf("session %d", next.Session)
 			if len(links) == 1 {
 				while = "it"

@@ -18,7 +18,7 @@ const (
 	// garbage is the heap growth between two garbage collections, in percent. It is high because
 	// the guest's time is scarcer than its memory.
 	garbage = 800
-	// heapLimit is the heap size from which on the garbage collector runs more often.
+	// heapLimit is the heap size above which the garbage collector runs more often.
 	heapLimit = 1 << 30
 )
 

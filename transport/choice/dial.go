@@ -170,8 +170,8 @@ func (d *dialer) race(ctx context.Context, address string, first, second transpo
 }
 
 // within returns the next result, unless that takes too long.
-func (d *dialer) within(patience time.Duration, results <-chan attempt) (attempt, bool) {
-	timer := d.clock.NewTimer(patience)
+func (d *dialer) within(timeout time.Duration, results <-chan attempt) (attempt, bool) {
+	timer := d.clock.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case a := <-results:

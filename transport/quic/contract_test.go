@@ -35,15 +35,15 @@ func TestContract(t *testing.T) {
 			cfg.KeepAlive, cfg.IdleTimeout, cfg.HandshakeTimeout = 200*time.Millisecond, 1200*time.Millisecond, 1200*time.Millisecond
 		}
 		return transporttest.Fixture{
-			Server:          newNetwork(t, cfg, atServer.open, node),
-			Client:          newNetwork(t, cfg, atClient.open, client),
-			Untrusted:       newNetwork(t, cfg, quic.UDP, stranger),
-			ServerAddress:   "127.0.0.1:0",
-			StrangerAddress: "127.0.0.1:0",
-			Nowhere:         nowhere(t),
-			BadAddress:      "elsewhere",
-			Clock:           clockwork.NewRealClock(),
-			Elapse:          func() {},
+			Server:           newNetwork(t, cfg, atServer.open, node),
+			Client:           newNetwork(t, cfg, atClient.open, client),
+			Untrusted:        newNetwork(t, cfg, quic.UDP, stranger),
+			ServerAddress:    "127.0.0.1:0",
+			UntrustedAddress: "127.0.0.1:0",
+			Nowhere:          nowhere(t),
+			BadAddress:       "elsewhere",
+			Clock:            clockwork.NewRealClock(),
+			Elapse:           func() {},
 			Silence: func() {
 				atServer.silent.Store(true)
 				atClient.silent.Store(true)

@@ -37,21 +37,21 @@ func TestContract(t *testing.T) {
 		}
 		t.Cleanup(r.holding(false, false))
 		return transporttest.Fixture{
-			Server:          newNetwork(t, cfg, tcp.System{}, node),
-			Client:          newNetwork(t, cfg, dialing, client),
-			Untrusted:       newNetwork(t, cfg, tcp.System{}, limited),
-			ServerAddress:   "127.0.0.1:0",
-			StrangerAddress: "127.0.0.1:0",
-			Nowhere:         "127.0.0.1:1",
-			BadAddress:      "elsewhere",
-			Clock:           clockwork.NewRealClock(),
-			Elapse:          func() {},
-			Silence:         r.holding(true, true),
-			Resume:          r.holding(false, false),
-			Mute:            r.holding(true, false),
-			Unmute:          r.holding(false, false),
-			Pause:           r.holding(true, true),
-			Unpause:         r.holding(false, false),
+			Server:           newNetwork(t, cfg, tcp.System{}, node),
+			Client:           newNetwork(t, cfg, dialing, client),
+			Untrusted:        newNetwork(t, cfg, tcp.System{}, limited),
+			ServerAddress:    "127.0.0.1:0",
+			UntrustedAddress: "127.0.0.1:0",
+			Nowhere:          "127.0.0.1:1",
+			BadAddress:       "elsewhere",
+			Clock:            clockwork.NewRealClock(),
+			Elapse:           func() {},
+			Silence:          r.holding(true, true),
+			Resume:           r.holding(false, false),
+			Mute:             r.holding(true, false),
+			Unmute:           r.holding(false, false),
+			Pause:            r.holding(true, true),
+			Unpause:          r.holding(false, false),
 		}
 	})
 }

@@ -38,7 +38,7 @@ func testDialBadAddress(t *testing.T, p *pair) {
 	require.ErrorIs(t, err, transport.ErrAddress)
 }
 
-func testDialByStranger(t *testing.T, p *pair) {
+func testDialByUntrusted(t *testing.T, p *pair) {
 	err := p.dialErr(t, p.Untrusted, p.listener.Addr())
 	require.ErrorIs(t, err, transport.ErrRefused)
 	require.ErrorContains(t, err, "certificate")
@@ -48,8 +48,8 @@ func testDialByStranger(t *testing.T, p *pair) {
 	require.NoError(t, client.Context().Err())
 }
 
-func testDialToStranger(t *testing.T, p *pair) {
-	listener, err := p.Untrusted.Listen(p.StrangerAddress)
+func testDialToUntrusted(t *testing.T, p *pair) {
+	listener, err := p.Untrusted.Listen(p.UntrustedAddress)
 	require.NoError(t, err)
 	defer listener.Close()
 	err = p.dialErr(t, p.Client, listener.Addr())

@@ -23,8 +23,8 @@ type Fixture struct {
 	// Server belongs to node ServerNode, and Client to ClientPrincipal. They trust each other.
 	// Untrusted has a certificate of another authority.
 	Server, Client, Untrusted transport.Network
-	// ServerAddress and StrangerAddress are free addresses for listeners.
-	ServerAddress, StrangerAddress string
+	// ServerAddress and UntrustedAddress are free addresses for listeners.
+	ServerAddress, UntrustedAddress string
 	// Nowhere is an address without a listener. BadAddress is a malformed address.
 	Nowhere, BadAddress string
 	// Clock is the clock of deadlines.

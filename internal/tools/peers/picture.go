@@ -38,9 +38,9 @@ func (a axis) place(v float64) float64 {
 func round(i int) float64 { return []float64{1, 2, 5}[i%3] * math.Pow10(i/3) / 1000 }
 
 func linear(values series) axis {
-	const mostSteps = 8
+	const maxSteps = 8
 	i, high := 0, slices.Max(values)
-	for round(i)*mostSteps < high {
+	for round(i)*maxSteps < high {
 		i++
 	}
 	a := axis{scale: func(v float64) float64 { return v }}

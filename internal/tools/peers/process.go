@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// patience bounds the wait for a cluster's first answer.
-const patience = time.Minute
+// startTimeout bounds the wait for a cluster's first answer.
+const startTimeout = time.Minute
 
 // processes are the processes of one cluster that this program started.
 type processes []*exec.Cmd
@@ -46,7 +46,7 @@ func (p *processes) stop() {
 
 // until repeats try until it succeeds.
 func until(ctx context.Context, try func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
 		err := try(ctx)

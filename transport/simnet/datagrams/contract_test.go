@@ -67,7 +67,7 @@ func newContractWorld(t *testing.T, settings transporttest.Settings, q simnet.Qu
 	}
 	return transporttest.Fixture{
 		Server: serverNet, Client: clientNet, Untrusted: strangerNet,
-		ServerAddress: server.Address(0), StrangerAddress: "stranger:0",
+		ServerAddress: server.Address(0), UntrustedAddress: "stranger:0",
 		Nowhere: server.Address(9999), BadAddress: "elsewhere",
 		Clock:  clockwork.NewRealClock(),
 		Elapse: func() {},
