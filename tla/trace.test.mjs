@@ -28,7 +28,7 @@ const keyWith = (hold, until) => [header, entry({
 const refused = {
   'a key that is shortened': [keyWith(2, 3), 14, /TOO LITTLE/],
   'a key that gets another end than it asked for': [keyWith(2, 2), 10, /KeyHeld/],
-  'an empty file': [[], 65, /no history/],
+  'an empty file': [[], 65, /not a history/],
   'a run without events': [[header], 14, /TOO LITTLE/],
   'an event that nobody knows': [[header, { kind: 'mystery' }], 65, /mystery/],
   'a change that nobody knows': [[header, entry({ changes: [{ ...lock, kind: 'grabbed', position: '1.1' }] })], 65, /grabbed/],
