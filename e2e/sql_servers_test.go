@@ -43,7 +43,9 @@ type sqlServer struct {
 func startPostgreSQL(t *testing.T) *sqlServer {
 	t.Helper()
 	debian, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
-	bin, dir := filepath.Dir(testenv.Program(t, "initdb", debian...)), sqlDirectory(t)
+	initdb, err := filepath.EvalSymlinks(testenv.Program(t, "initdb", debian...)) // the other programs are beside the real file
+	require.NoError(t, err)
+	bin, dir := filepath.Dir(initdb), sqlDirectory(t)
 	var as []string
 	if os.Geteuid() == 0 { // PostgreSQL refuses to run as root
 		const nobody = 65534

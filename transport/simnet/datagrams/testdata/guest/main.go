@@ -68,7 +68,7 @@ func newWorld() *world {
 	w.net = datagrams.New(simnet.Deps{
 		Mono:  w.clock,
 		Rand:  rand.New(rand.NewPCG(binary.LittleEndian.Uint64(seed[:]), binary.LittleEndian.Uint64(seed[8:]))),
-		Trace: func(h simnet.Happening) { fmt.Fprintln(trace, h) },
+		Trace: func(h simnet.Event) { fmt.Fprintln(trace, h) },
 	}, datagrams.DefaultConfig())
 
 	valid := certs.Validity{Now: w.began, For: 1000 * time.Hour}
@@ -80,7 +80,7 @@ func newWorld() *world {
 		h.SetResetKey(own.ResetKey())
 		w.at = h.Address(7000)
 		return must(quic.New(quic.DefaultConfig(), quic.Deps{
-			Sockets: h.Sockets, Authenticator: secure.Fixed(own),
+			Sockets: h.Sockets, Auth: secure.Fixed(own),
 		}))
 	}
 	for _, name := range []string{"alice", "bob"} {
