@@ -49,7 +49,11 @@ func (i *Checker) Logged(epoch uint64, e history.Entry) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	leases, enders := map[uint64]bool{}, keyDeleters(e)
+	leaseRefused := false
 	for n, c := range e.Commands {
+		if c.Kind == history.CommandAcquireLease && e.Results[n].Kind == history.ResultRefused {
+			leaseRefused = true
+		}
 		if e.Results[n].Kind == history.ResultLeased {
 			leases[e.Results[n].Session] = true
 		}
@@ -58,7 +62,10 @@ func (i *Checker) Logged(epoch uint64, e history.Entry) {
 		}
 	}
 	for _, c := range e.Changes {
-		if actions[c.Kind] != nil && (c.Kind != history.ChangeQueued || leases[c.Session]) {
+		// A lease that closes a deadlock is queued and then refused, so no result has its number.
+		_, known := i.audits.principals[c.Session]
+		isLease := leases[c.Session] || leaseRefused && !known
+		if actions[c.Kind] != nil && (c.Kind != history.ChangeQueued || isLease) {
 			i.audits.due = append(i.audits.due, dueRecord{c, epoch, enders[c.Token]})
 		}
 	}

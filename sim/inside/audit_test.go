@@ -83,3 +83,20 @@ func TestOnlyItsOwnPrincipalDropsAKey(t *testing.T) {
 		}
 	}
 }
+
+// A lease that closes a deadlock is queued and refused by one command.
+func TestRefusedLeaseWasQueued(t *testing.T) {
+	for _, recorded := range []bool{true, false} {
+		i := New()
+		i.Logged(0, history.Entry{
+			Commands: []history.Command{{Kind: history.CommandAcquireLease}},
+			Results:  []history.Result{{Kind: history.ResultRefused}},
+			Changes:  []history.Change{{Kind: history.ChangeQueued, Session: 20, Path: "/a"}},
+		})
+		if recorded {
+			i.Audited("n1", &audit.Record{Action: audit.LeaseQueued, Session: 20, Path: "/a"})
+		}
+		i.AuditedThrough("n1", 1)
+		assert.Equal(t, recorded, len(i.Report().Findings) == 0, "recorded: %v", recorded)
+	}
+}
