@@ -205,7 +205,7 @@ func nestingWithoutVariables(t *testing.T, c *harness.Cluster) {
 	if os.Geteuid() == 0 {
 		stranger = "setpriv --bounding-set -all --inh-caps -all "
 		if job(t, c, stranger+"true").Wait(t) != 0 {
-			t.Skip("needs setpriv, or a user other than root")
+			t.Skip("needs setpriv: root must give up its capabilities")
 		}
 	}
 	const script = `lockstep lock /bare -- sh -c 'chmod 0 ${LOCKSTEP_CONTROL%%/*}; ` +
