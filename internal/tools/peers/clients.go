@@ -17,6 +17,9 @@ import (
 // concurrentDials is how many clients connect or leave at the same time.
 const concurrentDials = 16
 
+// drainTimeout bounds the last requests of a measurement, so that the benchmark ends even if a service has collapsed.
+const drainTimeout = 30 * time.Second
+
 // shape says how many of everything a set of clients has.
 type shape struct{ clients, connections, locks int }
 
@@ -78,6 +81,8 @@ func gather(ctx context.Context, s service, of shape) (*clientSet, error) {
 
 // leave ends the sessions and closes the connections. It returns how many sessions were lost.
 func (c *clientSet) leave(ctx context.Context) int {
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
+	defer cancel()
 	var lost atomic.Int64
 	_ = each(len(c.lockers), len(c.lockers), func(i int) error {
 		if c.lockers[i] != nil && c.lockers[i].end(ctx) != nil {
@@ -107,6 +112,8 @@ func each(n, atOnce int, do func(i int) error) error {
 // load lets every client acquire and release again and again. It counts the pairs that end within the duration after the
 // warm-up, and the CPU time of the same span. A client stops at its first error.
 func (c *clientSet) load(ctx context.Context, warmup, duration time.Duration) (sample, error) {
+	ctx, cancel := context.WithTimeout(ctx, warmup+duration+drainTimeout)
+	defer cancel()
 	var counting, over atomic.Bool
 	times, errs := make([][]time.Duration, len(c.lockers)), make([]error, len(c.lockers))
 	var all sync.WaitGroup
