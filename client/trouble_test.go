@@ -17,7 +17,7 @@ func (s *service) without(code lockstepv1.Code) {
 	s.with(func() { s.problem = &lockstepv1.Problem{Code: code, Detail: "out of order"} })
 }
 
-func TestNobodyWaitsForEver(t *testing.T) {
+func TestNobodyWaitsForever(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		c := s.connect(t, "c")
@@ -62,7 +62,7 @@ func TestSessionOfUnknownOutcome(t *testing.T) {
 	})
 }
 
-func TestBacklogIsNotWaitedForForEver(t *testing.T) {
+func TestBacklogIsNotWaitedForForever(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		session := s.connect(t, "c").session(t, WithTTL(time.Hour))

@@ -80,8 +80,8 @@ func TestAllThatIsLeftIsFreedInOneRun(t *testing.T) {
 	}
 	require.NoError(t, session.End(t.Context()))
 	tells(t, c, "left-locked", "history", "/team/99")
-	ends(t, c, 0, "acl", "left", "operator", "--free")
-	assert.NotContains(t, ends(t, c, 0, "acl", "left"), "/team")
+	ends(t, c, 0, "acl", "leftovers", "operator", "--free")
+	assert.NotContains(t, ends(t, c, 0, "acl", "leftovers"), "/team")
 }
 
 func TestStatusOfASilentNode(t *testing.T) {

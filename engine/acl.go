@@ -136,7 +136,7 @@ func (e *Engine) forbidden(s *session, c Command) Result {
 		verb, path = rights.Value, c.Path
 	case *Revoke:
 		verb, path = rights.Force, c.Path
-		if e.makerOf(Left{c.Path, LeftGrant, c.Token}) == s.user {
+		if e.creatorOf(Leftover{c.Path, LeftoverGrant, c.Token}) == s.user {
 			return nil // it gives back what it has left behind
 		}
 	case *SetRules:

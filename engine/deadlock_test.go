@@ -330,7 +330,7 @@ func waitsForElders(t *testing.T, e *Engine, id WaiterID) {
 
 // If rules change in every entry, all waiters are processed again and again. Each of them still
 // gets its turn.
-func TestRulesThatChangeForEverHoldNobodyUp(t *testing.T) {
+func TestRulesThatChangeForeverHoldNobodyUp(t *testing.T) {
 	const n = SearchStepsPerEntry + MovesPerEntry
 	d, _ := bystanders(t, n)
 	first := d.do(&Acquire{Request: d.header(0), Owner: 3, Path: "/a", Mode: Exclusive, Wait: WaitForever, Priority: MaxPriority}).(*Queued)

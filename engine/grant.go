@@ -124,7 +124,7 @@ func (e *Engine) indexGrant(s *session, l *lock, g *grant) {
 		s.grants++
 		u.Grants++
 	} else {
-		u = e.makerOf(Left{l.path, LeftGrant, g.token})
+		u = e.creatorOf(Leftover{l.path, LeftoverGrant, g.token})
 	}
 	e.charge(u, shareOf(l.path), memoryOfPlace)
 	e.grants++
@@ -141,7 +141,7 @@ func (e *Engine) dropGrant(s *session, l *lock, g *grant) (u *user) {
 		s.grants--
 		u.Grants--
 	} else {
-		u = e.gone(Left{l.path, LeftGrant, g.token})
+		u = e.removeLeftover(Leftover{l.path, LeftoverGrant, g.token})
 	}
 	e.charge(u, -shareOf(l.path), -memoryOfPlace)
 	e.grants--
@@ -240,12 +240,12 @@ func (e *Engine) close(l *lock, g *grant, maker *user) {
 		l.line = newLine()
 	}
 	l.line.lockDelays.Insert(e.generation, c.since, c)
-	e.leftBy(Left{l.path, LeftDelay, c.Token}, maker)
+	e.addLeftover(Leftover{l.path, LeftoverDelay, c.Token}, maker)
 	e.indexLockDelay(l, &c)
 }
 
 func (e *Engine) indexLockDelay(l *lock, c *lockDelay) {
-	e.charge(e.makerOf(Left{l.path, LeftDelay, c.Token}), shareOf(l.path), memoryOfPlace)
+	e.charge(e.creatorOf(Leftover{l.path, LeftoverDelay, c.Token}), shareOf(l.path), memoryOfPlace)
 	e.due.Insert(0, dueKey{c.Until, c.since}, dueItem{kind: dueLockDelay, path: l.path, token: c.Token})
 }
 
@@ -259,7 +259,7 @@ func (e *Engine) reopen(path string, since Position) {
 		probe.Reached(probe.EngineReopenedForWaiters)
 	}
 	e.due.Delete(0, dueKey{c.Until, c.since})
-	e.charge(e.gone(Left{path, LeftDelay, c.Token}), -shareOf(path), -memoryOfPlace)
+	e.charge(e.removeLeftover(Leftover{path, LeftoverDelay, c.Token}), -shareOf(path), -memoryOfPlace)
 	e.emit(Event{Kind: EventReopened, Path: path, Mode: c.Mode, Permits: c.Permits, Token: c.Token})
 	l.part(c.Mode, c.Permits)
 	e.withdraw(path, c.Mode)

@@ -152,7 +152,7 @@ func digestIsTheSum(e *Engine) error {
 		sum += fingerprint.Of(seedWaiter, buf)
 	}
 	for l, principal := range e.left.All() {
-		sum += fingerprint.Of(seedLeft, appendLeft(buf[:0], l, principal))
+		sum += fingerprint.Of(seedLeft, appendLeftover(buf[:0], l, principal))
 	}
 	for d, r := range e.pendingChecks.All() {
 		sum += fingerprint.Of(seedPendingCheck, appendPendingCheck(buf[:0], d, r))

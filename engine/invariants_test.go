@@ -260,7 +260,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"PendingChecksHaveWaiters", "an owner that does not wait", func(e *Engine) { e.deferChecksFrom(pendingCheck{"p", Outer{3, 99}}, 1) }},
 		{"IndexesMatchTheState", "a secret", func(e *Engine) { of(e, 3).secretHash[9]++ }},
 		{"UsersAreCharged", "a session of another user", func(e *Engine) { of(e, 3).user = new(user) }},
-		{"UsersAreCharged", "something that is gone", func(e *Engine) { e.left.Insert(e.generation, Left{"/v", LeftRules, 0}, "p") }},
+		{"UsersAreCharged", "something that is gone", func(e *Engine) { e.left.Insert(e.generation, Leftover{"/v", LeftoverRules, 0}, "p") }},
 		{"UsersAreCharged", "more than there is", func(e *Engine) { e.charge(e.users["p"], 1, 0) }},
 		{"UsersAreCharged", "memory of nobody", func(e *Engine) { e.charge(nil, 0, 1) }},
 		{"UsersAreCharged", "a principal without anything", func(e *Engine) { e.userOf("idle") }},

@@ -22,7 +22,7 @@ func usersAreCharged(e *Engine) error {
 		c.charge(c.of(r.principal), 0, r.memory())
 	}
 	for path := range e.rules.All() {
-		c.maker(Left{Path: path, Kind: LeftRules})
+		c.maker(Leftover{Path: path, Kind: LeftoverRules})
 	}
 	if len(c.uncharged) > 0 {
 		return violated("no principal is charged for %+v", c.uncharged[0])
@@ -47,7 +47,7 @@ type census struct {
 	*Engine
 	users        map[string]*user
 	left, memory int
-	uncharged    []Left
+	uncharged    []Leftover
 }
 
 func (c *census) of(principal string) *user {
@@ -66,7 +66,7 @@ func (c *census) charge(u *user, share, memory int) {
 }
 
 // maker counts something that may outlive its session.
-func (c *census) maker(l Left) *user {
+func (c *census) maker(l Leftover) *user {
 	principal, known := c.Engine.left.Get(l)
 	if !known {
 		c.uncharged = append(c.uncharged, l)
@@ -104,16 +104,16 @@ func (c *census) lock(l *lock) {
 		if s, lives := c.sessions.Get(g.session); lives {
 			c.charge(c.of(s.client.Principal), shareOf(l.path), memoryOfPlace)
 		} else {
-			c.charge(c.maker(Left{l.path, LeftGrant, g.token}), shareOf(l.path), memoryOfPlace)
+			c.charge(c.maker(Leftover{l.path, LeftoverGrant, g.token}), shareOf(l.path), memoryOfPlace)
 		}
 	}
 	if l.line != nil {
 		for _, d := range l.line.lockDelays.All() {
-			c.charge(c.maker(Left{l.path, LeftDelay, d.Token}), shareOf(l.path), memoryOfPlace)
+			c.charge(c.maker(Leftover{l.path, LeftoverDelay, d.Token}), shareOf(l.path), memoryOfPlace)
 		}
 	}
 	if l.value != nil {
-		if u := c.maker(Left{Path: l.path, Kind: LeftValue}); u != nil {
+		if u := c.maker(Leftover{Path: l.path, Kind: LeftoverValue}); u != nil {
 			u.ValueBytes += int(l.valueBytes())
 			c.charge(u, shareOf(l.path), 0)
 		}

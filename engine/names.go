@@ -42,14 +42,14 @@ var sessionStateNames = []string{
 func (s SessionState) String() string { return named(sessionStateNames, uint8(s)) }
 
 var leftKindNames = []string{
-	LeftGrant: "persistent lock",
-	LeftDelay: "lock delay",
-	LeftValue: "value",
-	LeftRules: "rules",
+	LeftoverGrant: "persistent lock",
+	LeftoverDelay: "lock delay",
+	LeftoverValue: "value",
+	LeftoverRules: "rules",
 }
 
 // String returns the name of the kind.
-func (k LeftKind) String() string { return named(leftKindNames, uint8(k)) }
+func (k LeftoverKind) String() string { return named(leftKindNames, uint8(k)) }
 
 var cancelOutcomeNames = []string{
 	NeverExecuted: "never executed",

@@ -20,7 +20,7 @@ func (e *Engine) leaveBehind(s *session, path string, token Token, reason EndRea
 	s.grants--
 	s.user.Grants--
 	e.charge(s.user, -shareOf(path), -memoryOfPlace)
-	e.leftBy(Left{path, LeftGrant, token}, s.user)
+	e.addLeftover(Leftover{path, LeftoverGrant, token}, s.user)
 	e.charge(s.user, shareOf(path), memoryOfPlace)
 	s.grantsChanged = e.emit(Event{
 		Kind: EventLeftBehind, Path: path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: token, Reason: reason, Client: s.client,

@@ -165,7 +165,7 @@ func (r Rules) String() string {
 }
 
 // String formats what was left behind.
-func (l Left) String() string {
+func (l Leftover) String() string {
 	var p printer
 	p.word("%s: %v", l.Path, l.Kind)
 	p.number("token", uint64(l.Token))
@@ -181,7 +181,7 @@ func (u Usage) String() string {
 	p.number("grants", uint64(u.Grants))
 	p.number("waiters", uint64(u.Waiters))
 	p.number("wanted", uint64(u.Wanted))
-	p.number("left", uint64(u.Left))
+	p.number("left", uint64(u.Leftovers))
 	p.number("rules", uint64(u.Rules))
 	p.number("values", uint64(u.Values))
 	p.number("bytes", uint64(u.ValueBytes))

@@ -10,7 +10,7 @@ func (e *Engine) overQuota(s *session, w *waiter, waits bool) Result {
 	}
 	e.refreshRights(s.user)
 	switch u, q := s.user, &s.user.quota; {
-	case q.Locks > 0 && int(u.Grants+u.Wanted+u.Left)+len(w.requested) > int(q.Locks) && e.addsLocks(s, w):
+	case q.Locks > 0 && int(u.Grants+u.Wanted+u.Leftovers)+len(w.requested) > int(q.Locks) && e.addsLocks(s, w):
 		return e.quotaReached(q.Locks, "locks held or waited for by this principal")
 	case q.Waiters > 0 && waits && u.Waiters >= q.Waiters:
 		return e.quotaReached(q.Waiters, "waiting requests of this principal")
@@ -31,7 +31,7 @@ func (e *Engine) addsLocks(s *session, w *waiter) bool {
 		if !found || l.line == nil {
 			return true
 		}
-		if _, first, closed := l.line.lockDelays.Min(); !closed || e.makerOf(Left{l.path, LeftDelay, first.Token}) != s.user {
+		if _, first, closed := l.line.lockDelays.Min(); !closed || e.creatorOf(Leftover{l.path, LeftoverDelay, first.Token}) != s.user {
 			return true
 		}
 	}

@@ -105,7 +105,7 @@ func detail(reason Reason, limit string) string {
 	case ReasonTakeoverWait:
 		return "the process that was taken over may still consider its grants valid: try again later"
 	case ReasonStaleTerm:
-		return "the command belongs to an earlier leadership"
+		return "the command was proposed in an earlier term"
 	case ReasonUpgradeConflict:
 		return "another holder already waits for a conversion, and each would wait for the other: release the lock and acquire it again"
 	case ReasonVersion:
@@ -136,7 +136,8 @@ func detail(reason Reason, limit string) string {
 		}
 		return "this principal lacks the right " + limit + ": ask an operator for it"
 	case ReasonQuota:
-		return "the quota of " + limit + " is reached: release some, or ask an operator for a larger quota"
+		quota, resource, _ := strings.Cut(limit, " ")
+		return "the quota on " + resource + " (" + quota + ") is reached: release some, or ask an operator for a larger quota"
 	case ReasonLockout:
 		return limit
 	case ReasonTTLChanged:
@@ -144,7 +145,7 @@ func detail(reason Reason, limit string) string {
 	case ReasonLeaseUnknown:
 		return "no lease has this secret; it ended some time ago or never existed: the lock is not yours"
 	case ReasonLeaseEnded:
-		return "the lease is over (" + limit + "): stop the work, and acquire the lock again with a new secret"
+		return "the lease has ended (" + limit + "): stop the work, and acquire the lock again with a new secret"
 	case ReasonTimedOut:
 		return "others held the lock for as long as the request could wait: try again with a new secret"
 	case ReasonSecretReused:

@@ -61,7 +61,7 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	}
 	e := newEngine(st)
 	for i := range counts.left {
-		if err := e.restoreLeft(s.record(seedLeft)); err != nil {
+		if err := e.restoreLeftover(s.record(seedLeft)); err != nil {
 			return nil, fmt.Errorf("leftover %d of %d: %w", i+1, counts.left, err)
 		}
 	}
@@ -168,9 +168,9 @@ func (e *Engine) restoreSession(data []byte, share uint64) error {
 	return nil
 }
 
-// restoreLeft comes before the things themselves, which are charged to their users when they are restored.
-func (e *Engine) restoreLeft(data []byte) error {
-	var l Left
+// restoreLeftover comes before the things themselves, which are charged to their users when they are restored.
+func (e *Engine) restoreLeftover(data []byte) error {
+	var l Leftover
 	var principal string
 	if !reader(data).left(&l, &principal).done() {
 		return ErrCorrupt

@@ -416,7 +416,7 @@ func (s *scenario) read(w words) (string, bool) {
 	case "usage":
 		printUsage(&b, e)
 	case "left":
-		for l, principal := range e.View().For(w.name(1)).Left(w.text("at", "/"), Left{Path: w.text("after", "")}) {
+		for l, principal := range e.View().For(w.name(1)).Leftovers(w.text("at", "/"), Leftover{Path: w.text("after", "")}) {
 			fmt.Fprintf(&b, "%v by %s\n", l, principal)
 		}
 	case "acl-of":

@@ -96,16 +96,16 @@ func (e *Engine) checkRulesCapacity(s *session) Result {
 func (e *Engine) putRules(path string, r Rules, since Position, by *user) {
 	next := &rules{r, path, since}
 	if _, set := e.rules.Get(path); set {
-		e.gone(Left{Path: path, Kind: LeftRules})
+		e.removeLeftover(Leftover{Path: path, Kind: LeftoverRules})
 		e.rules.Replace(e.generation, path, next)
 	} else {
 		e.rules.Insert(e.generation, path, next)
 	}
-	e.leftBy(Left{Path: path, Kind: LeftRules}, by)
+	e.addLeftover(Leftover{Path: path, Kind: LeftoverRules}, by)
 }
 
 func (e *Engine) dropRules(r *rules) {
-	e.gone(Left{Path: r.path, Kind: LeftRules})
+	e.removeLeftover(Leftover{Path: r.path, Kind: LeftoverRules})
 	e.rules.Delete(e.generation, r.path)
 }
 
@@ -126,7 +126,7 @@ func (e *Engine) adapt(namespace string, r Rules, since Position, none bool) {
 		}
 		next := own.Rules
 		next.Scheme = r.Scheme
-		e.putRules(own.path, next, since, e.makerOf(Left{Path: own.path, Kind: LeftRules}))
+		e.putRules(own.path, next, since, e.creatorOf(Leftover{Path: own.path, Kind: LeftoverRules}))
 	}
 }
 

@@ -3,7 +3,7 @@ package engine
 import "lockstep/engine/rights"
 
 // Principals share the cluster's limited resources: sessions, locks, memory, bytes of values, and rules. All that a
-// principal uses is charged to it, also what outlives its sessions; see left.go.
+// principal uses is charged to it, also what outlives its sessions; see leftover.go.
 
 const (
 	// reserved is the part of each limit that only operators may use, so that they can always repair what others

@@ -136,18 +136,18 @@ func (tr *trial) cleanUp(principal string) {
 		}
 	}
 	operator := tr.open("p")
-	for l, who := range tr.View().For("p").Left("/", Left{}) {
+	for l, who := range tr.View().For("p").Leftovers("/", Leftover{}) {
 		if who != principal {
 			continue
 		}
 		switch l.Kind {
-		case LeftGrant:
+		case LeftoverGrant:
 			tr.fine(tr.do(&Revoke{Request: tr.request(operator), Path: l.Path, Token: l.Token}))
-		case LeftValue:
+		case LeftoverValue:
 			tr.fine(tr.do(&SetValue{Request: tr.request(operator), Path: l.Path}))
-		case LeftRules:
+		case LeftoverRules:
 			tr.fine(tr.do(&SetRules{Request: tr.request(operator), Path: l.Path, Hierarchy: Unset}))
-		case LeftDelay: // passes
+		case LeftoverDelay: // passes
 		}
 	}
 	tr.at(time.Duration(tr.Time())+MaxDelay, &Tick{Term: 1})

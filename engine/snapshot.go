@@ -40,7 +40,7 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 	}
 	var scratch []byte
 	for l, principal := range v.left.All() {
-		scratch = appendLeft(scratch[:0], l, principal)
+		scratch = appendLeftover(scratch[:0], l, principal)
 		s.record(seedLeft, scratch)
 	}
 	for _, rec := range v.sessions.All() {

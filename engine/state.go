@@ -54,7 +54,7 @@ type state struct {
 	// rules holds the rules by namespace or lock.
 	rules cow.Tree[string, *rules]
 	// left holds the principals that made what outlives its session.
-	left cow.Tree[Left, string]
+	left cow.Tree[Leftover, string]
 	// receipts holds what became of the secrets that were used recently, the oldest first.
 	receipts cow.Queue[receipt]
 	// acl is nil if no access control list was ever set.
@@ -70,7 +70,7 @@ func newState(epoch uint64, limits Limits) state {
 		waiting:       cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
 		rules:         cow.New[string, *rules](strings.Compare),
 		pendingChecks: cow.New[pendingCheck, round](pendingCheck.compare),
-		left:          cow.New[Left, string](Left.compare),
+		left:          cow.New[Leftover, string](Leftover.compare),
 	}
 }
 

@@ -8,10 +8,10 @@ type Usage struct {
 	Sessions, Leases uint32
 	// Grants counts the grants of its sessions and leases, and Wanted the locks that their Waiters ask for.
 	Grants, Wanted, Waiters uint32
-	// Left counts the persistent grants and lock delays that outlived their sessions. Values, ValueBytes
+	// Leftovers counts the persistent grants and lock delays that outlived their sessions. Values, ValueBytes
 	// and Rules are those that it has written.
-	Left, Values, Rules uint32
-	ValueBytes          int
+	Leftovers, Values, Rules uint32
+	ValueBytes               int
 	// Memory is the part of Limits.Memory that it uses.
 	Memory int
 }
@@ -59,7 +59,7 @@ func (e *Engine) userOf(principal string) *user {
 
 // forgetUser deletes a user that has neither sessions nor left anything behind.
 func (e *Engine) forgetUser(u *user) {
-	if u.Sessions+u.Leases+u.receipts+u.Left+u.Values+u.Rules == 0 {
+	if u.Sessions+u.Leases+u.receipts+u.Leftovers+u.Values+u.Rules == 0 {
 		delete(e.users, u.Principal)
 	}
 }

@@ -75,13 +75,13 @@ func (e *Engine) putValue(l *lock, v *Value, writer *user) {
 	if l.value != nil {
 		e.values--
 		e.valueBytes -= l.valueBytes()
-		u := e.gone(Left{Path: l.path, Kind: LeftValue})
+		u := e.removeLeftover(Leftover{Path: l.path, Kind: LeftoverValue})
 		u.ValueBytes -= int(l.valueBytes())
 		e.charge(u, -shareOf(l.path), 0)
 	}
 	l.value = v
 	if v != nil {
-		e.leftBy(Left{Path: l.path, Kind: LeftValue}, writer)
+		e.addLeftover(Leftover{Path: l.path, Kind: LeftoverValue}, writer)
 		e.countValue(l)
 	}
 }
@@ -93,7 +93,7 @@ func (e *Engine) countValue(l *lock) {
 	}
 	e.values++
 	e.valueBytes += l.valueBytes()
-	if u := e.makerOf(Left{Path: l.path, Kind: LeftValue}); u != nil { // nil in a damaged snapshot
+	if u := e.creatorOf(Leftover{Path: l.path, Kind: LeftoverValue}); u != nil { // nil in a damaged snapshot
 		u.ValueBytes += int(l.valueBytes())
 		e.charge(u, shareOf(l.path), 0)
 	}
@@ -143,7 +143,7 @@ func (e *Engine) checkValueCapacity(s *session, l *lock, c *SetValue) Result {
 	of := e.rightsOf(s)
 	more := len(c.Data) - int(l.valueBytes())
 	bytes, locks := s.user.ValueBytes+len(c.Data), s.user.share+shareOf(c.Path)
-	if e.makerOf(Left{Path: c.Path, Kind: LeftValue}) == s.user {
+	if e.creatorOf(Leftover{Path: c.Path, Kind: LeftoverValue}) == s.user {
 		bytes -= int(l.valueBytes())
 	}
 	if refusal := e.exceeded(of, limitValues, uint64(e.limits.ValueBytes), int(e.valueBytes)+more, bytes); refusal != nil || l != nil {

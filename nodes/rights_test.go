@@ -224,8 +224,9 @@ var attacks = map[protoreflect.Name]attack{
 	"share_script": {func(*attacker) *lockstepv1.ClientFrame {
 		return scriptFrame(&lockstepv1.ShareScript{Sha1: serve.ScriptName([]byte(hush))})
 	}, func(f *lockstepv1.NodeFrame) bool { return f.GetScript() != nil }},
-	"list_left": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLeft{ListLeft: &lockstepv1.ListLeft{Prefix: "/victim"}}}
+	"list_leftovers": {func(a *attacker) *lockstepv1.ClientFrame {
+		list := &lockstepv1.ListLeftovers{Prefix: "/victim"}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLeftovers{ListLeftovers: list}}
 	}, forbidden},
 }
 

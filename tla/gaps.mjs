@@ -7,8 +7,8 @@ export class Gaps {
   #resumed = new Map();   // by namespace: the index of the entry after which its current trace began
   #occupants = new Map(); // the namespaces of each grant, lock delay and waiter
 
-  begin(namespace, forEver) {
-    this.#out.set(namespace, forEver || this.#out.get(namespace));
+  begin(namespace, forever) {
+    this.#out.set(namespace, forever || this.#out.get(namespace));
   }
 
   has(namespace) {
@@ -33,8 +33,8 @@ export class Gaps {
   // resume ends the gaps of the namespaces that are empty after an entry.
   resume(index) {
     if (this.#out.has('/')) return;
-    for (const [namespace, forEver] of this.#out) {
-      if (forEver || [...this.#occupants.values()].some((of) => of.includes(namespace))) continue;
+    for (const [namespace, forever] of this.#out) {
+      if (forever || [...this.#occupants.values()].some((of) => of.includes(namespace))) continue;
       this.#out.delete(namespace);
       this.#resumed.set(namespace, index);
     }

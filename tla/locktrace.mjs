@@ -92,14 +92,14 @@ function lastFirst(changes) {
 // from then on, for this reason. out has the namespaces that are left out, and steps updates it.
 function steps(entry, out, leases, now) {
   const list = [];
-  const leaveOut = (path, why, forEver = true) => {
+  const leaveOut = (path, why, forever = true) => {
     const all = path === '/';
-    out.begin(all ? path : namespaceOf(path), forEver);
+    out.begin(all ? path : namespaceOf(path), forever);
     list.push({ namespace: all ? null : namespaceOf(path), all, why });
   };
   for (const c of entry.commands ?? []) {
     const why = ['acquire', 'convert', 'acquire-lease'].includes(c.kind) ? unknownIn(c) : null;
-    if (why) for (const path of pathsOf(c)) leaveOut(path, why, false /* forEver */);
+    if (why) for (const path of pathsOf(c)) leaveOut(path, why, false /* forever */);
   }
   const { answered, answers } = asked(entry, leases, now);
   const changes = lastFirst(entry.changes ?? []);
@@ -204,7 +204,7 @@ const tokenOf = (step) => Math.max(0, ...[...step.granted ?? []].map((g) => g.to
 export function tracesOf(lines) {
   const small = /^set moves-per-entry=/m.test(lines[0].plan ?? '');
   const out = new Gaps();
-  if (small) out.begin('/', true /* forEver */);
+  if (small) out.begin('/', true /* forever */);
   const leases = new Leases();
   let clock = 0; // log time never goes back, even if the timestamp of an entry does
   const flow = lines.filter((l) => l.kind === 'entry').flatMap((entry) => {

@@ -85,7 +85,7 @@ func (w *worker) mayWait(path string, session *client.Session, owner client.Owne
 		}
 		return path
 	}
-	forEver := func(h *holding) bool {
+	forever := func(h *holding) bool {
 		g := h.grant
 		switch {
 		case h.timed || g.Session().Context().Err() != nil:
@@ -96,7 +96,7 @@ func (w *worker) mayWait(path string, session *client.Session, owner client.Owne
 			return atOnce || whole(g.Path()) >= whole(path)
 		}
 	}
-	return !slices.ContainsFunc(w.kept, forEver) && !slices.ContainsFunc(w.abandoned, forEver)
+	return !slices.ContainsFunc(w.kept, forever) && !slices.ContainsFunc(w.abandoned, forever)
 }
 
 // call returns the history's record of an acquire.

@@ -12,7 +12,7 @@ import (
 //
 //lockstep:copy member(*lockstepv1.Member) client.Member
 //lockstep:copy deadlock(*lockstepv1.Deadlock) Deadlock
-//lockstep:copy leftInfo(*lockstepv1.Left) Left
+//lockstep:copy leftoverInfo(*lockstepv1.Leftover) Leftover
 //lockstep:copy historyGap(*lockstepv1.HistoryGap) HistoryGap FromStart=- Until=timeOfDay(UntilNs) Since=timeOfDay(SinceNs)
 //lockstep:copy memberInfo(*lockstepv1.MemberInfo) MemberInfo Leader=Leading
 //lockstep:copy status(*lockstepv1.Status) Status LogClock=timeOfDay(LogClockNs)

@@ -7,7 +7,7 @@
 //   - Nodes: [Client.Status], [Client.ListMembers], [Client.AddMember], [Client.RemoveMember], [Client.TransferLeadership].
 //   - Rights, quotas and passwords: [Client.Access], [Client.SetACL], [Client.IssuePassword].
 //   - Namespaces: [Client.SetRules].
-//   - The locks of others: [Client.Revoke], [Client.Break], [Client.ListLeft], [Client.Free].
+//   - The locks of others: [Client.Revoke], [Client.Break], [Client.ListLeftovers], [Client.Free].
 //   - Records: [Client.Backup], [Client.History], [Client.ListDeadlocks].
 //
 // Errors are defined in package client. A method returns [client.ErrNotPermitted] if the caller lacks a right.

@@ -40,10 +40,10 @@ func deadlock(in *lockstepv1.Deadlock) (out Deadlock) {
 	return out
 }
 
-// leftInfo translates *lockstepv1.Left to Left.
-func leftInfo(in *lockstepv1.Left) (out Left) {
+// leftoverInfo translates *lockstepv1.Leftover to Leftover.
+func leftoverInfo(in *lockstepv1.Leftover) (out Leftover) {
 	out.Path = in.GetPath()
-	out.Kind = LeftKind(in.GetKind())
+	out.Kind = LeftoverKind(in.GetKind())
 	out.Token = client.Token(in.GetToken())
 	out.Principal = in.GetPrincipal()
 	return out
@@ -250,7 +250,7 @@ func usageOf(in *lockstepv1.Usage) (out Usage) {
 	out.Leases = in.GetLeases()
 	out.Locks = in.GetLocks()
 	out.Waiters = in.GetWaiters()
-	out.Left = in.GetLeft()
+	out.Leftovers = in.GetLeftovers()
 	out.Values = in.GetValues()
 	out.ValueBytes = in.GetValueBytes()
 	out.Rules = in.GetRules()

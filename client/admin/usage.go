@@ -16,8 +16,8 @@ type Usage struct {
 	// Locks counts towards its quota: the locks that it holds, waits for or has left behind.
 	Locks   uint32 `json:"locks"`
 	Waiters uint32 `json:"waiters"`
-	// Left counts those that outlived their sessions: persistent locks and lock delays.
-	Left       uint32 `json:"left"`
+	// Leftovers counts those that outlived their sessions: persistent locks and lock delays.
+	Leftovers  uint32 `json:"leftovers"`
 	Values     uint32 `json:"values"`
 	ValueBytes uint64 `json:"value_bytes"`
 	Rules      uint32 `json:"rules"`
@@ -29,34 +29,34 @@ type Usage struct {
 	Busiest string `json:"busiest,omitempty"`
 }
 
-// Left is a lock, lock delay, value or set of rules that outlives the session that created it.
-type Left struct {
-	Path string   `json:"path"`
-	Kind LeftKind `json:"kind"`
+// Leftover is a lock, lock delay, value or set of rules that outlives the session that created it.
+type Leftover struct {
+	Path string       `json:"path"`
+	Kind LeftoverKind `json:"kind"`
 	// Token identifies the persistent grant, or the grant that the lock delay follows.
 	Token client.Token `json:"token,omitempty"`
 	// Principal is charged for it.
 	Principal string `json:"principal"`
 }
 
-// LeftKind says what was left behind.
-type LeftKind uint8
+// LeftoverKind says what was left behind.
+type LeftoverKind uint8
 
 const (
-	// LeftLock is a persistent lock whose session has ended.
-	LeftLock LeftKind = 1
-	// LeftLockDelay is a lock delay.
-	LeftLockDelay LeftKind = 2
-	// LeftValue is the value of a lock.
-	LeftValue LeftKind = 3
-	// LeftRules are the rules of a namespace or of a lock.
-	LeftRules LeftKind = 4
+	// LeftoverLock is a persistent lock whose session has ended.
+	LeftoverLock LeftoverKind = 1
+	// LeftoverLockDelay is a lock delay.
+	LeftoverLockDelay LeftoverKind = 2
+	// LeftoverValue is the value of a lock.
+	LeftoverValue LeftoverKind = 3
+	// LeftoverRules are the rules of a namespace or of a lock.
+	LeftoverRules LeftoverKind = 4
 )
 
-var leftNames = []string{LeftLock: "lock", LeftLockDelay: "lock delay", LeftValue: "value", LeftRules: "rules"}
+var leftNames = []string{LeftoverLock: "lock", LeftoverLockDelay: "lock delay", LeftoverValue: "value", LeftoverRules: "rules"}
 
 // String returns the name of the kind.
-func (k LeftKind) String() string {
+func (k LeftoverKind) String() string {
 	if k == 0 || int(k) >= len(leftNames) {
 		return fmt.Sprintf("unknown(%d)", uint8(k))
 	}
@@ -64,32 +64,34 @@ func (k LeftKind) String() string {
 }
 
 // MarshalText implements encoding.TextMarshaler.
-func (k LeftKind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
+func (k LeftoverKind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 
-// ListLeft lists what outlives the session that made it, at and below prefix. With a principal, it lists only what is
+// ListLeftovers lists what outlives the session that made it, at and below prefix. With a principal, it lists only what is
 // charged to that principal. The ReadInfo describes the last page. It returns the same errors as
 // [client.Client.ListLocks].
-func (a *Client) ListLeft(ctx context.Context, prefix, principal string, opts ...client.ReadOption) ([]Left, client.ReadInfo, error) {
+func (a *Client) ListLeftovers(
+	ctx context.Context, prefix, principal string, opts ...client.ReadOption,
+) ([]Leftover, client.ReadInfo, error) {
 	const op = "list what was left behind"
 	if err := a.backend.CheckString(op, "the principal", principal); err != nil {
 		return nil, client.ReadInfo{}, err
 	}
-	var all []Left
-	var last *lockstepv1.Left
+	var all []Leftover
+	var last *lockstepv1.Leftover
 	for {
 		f, err := a.backend.Read(ctx, op, prefix, opts, func(consistency *lockstepv1.Consistency, pageSize uint32) *lockstepv1.ClientFrame {
-			m := &lockstepv1.ListLeft{Prefix: prefix, Principal: principal, Consistency: consistency, Limit: pageSize, After: last}
-			return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLeft{ListLeft: m}}
+			m := &lockstepv1.ListLeftovers{Prefix: prefix, Principal: principal, Consistency: consistency, Limit: pageSize, After: last}
+			return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLeftovers{ListLeftovers: m}}
 		})
-		page, err := expect(op, f.GetLeftList(), err)
+		page, err := expect(op, f.GetLeftoverList(), err)
 		if err != nil {
 			return nil, client.ReadInfo{}, err
 		}
-		for _, l := range page.GetLeft() {
-			all = append(all, leftInfo(l))
+		for _, l := range page.GetLeftovers() {
+			all = append(all, leftoverInfo(l))
 			last = l
 		}
-		if !page.GetMore() || len(page.GetLeft()) == 0 {
+		if !page.GetMore() || len(page.GetLeftovers()) == 0 {
 			return all, a.backend.ReadInfo(page.GetInfo()), nil
 		}
 	}
@@ -97,20 +99,20 @@ func (a *Client) ListLeft(ctx context.Context, prefix, principal string, opts ..
 
 // Free removes something that was left behind: it frees a persistent lock, clears a value, or removes rules. A lock
 // delay expires by itself, so nothing happens to it. It returns the same errors as Revoke, SetValue and SetRules.
-func (a *Client) Free(ctx context.Context, l Left) error {
+func (a *Client) Free(ctx context.Context, l Leftover) error {
 	switch l.Kind {
-	case LeftLock:
+	case LeftoverLock:
 		_, err := a.Revoke(ctx, l.Path, l.Token)
 		return err
-	case LeftValue:
+	case LeftoverValue:
 		s, err := a.backend.Session(ctx)
 		if err == nil {
 			_, err = s.SetValue(ctx, l.Path, nil)
 		}
 		return err
-	case LeftRules:
+	case LeftoverRules:
 		return a.SetRules(ctx, l.Path, RuleNone())
-	case LeftLockDelay:
+	case LeftoverLockDelay:
 	}
 	return nil
 }

@@ -50,14 +50,14 @@ func TestWhatATeamLeavesBehindIsListedAndFreed(t *testing.T) {
 			}
 			return all
 		}
-		want := admin.Usage{Principal: "team", Locks: 3, Left: 3, Values: 1, ValueBytes: 5, Rules: 1, Memory: used(ops)["team"].Memory}
+		want := admin.Usage{Principal: "team", Locks: 3, Leftovers: 3, Values: 1, ValueBytes: 5, Rules: 1, Memory: used(ops)["team"].Memory}
 		assert.Equal(t, want, used(ops)["team"])
 		assert.Equal(t, map[string]admin.Usage{"team": want}, used(team))
 
-		left, _, err := admin.New(ops).ListLeft(t.Context(), "/", "team", client.ReadPageSize(2))
+		left, _, err := admin.New(ops).ListLeftovers(t.Context(), "/", "team", client.ReadPageSize(2))
 		require.NoError(t, err)
 		require.Len(t, left, 5)
-		nobodys, _, err := admin.New(ops).ListLeft(t.Context(), "/", "nobody")
+		nobodys, _, err := admin.New(ops).ListLeftovers(t.Context(), "/", "nobody")
 		require.NoError(t, err)
 		assert.Empty(t, nobodys)
 		for _, l := range left {

@@ -39,7 +39,7 @@ var writers = map[string]any{
 	},
 	"WriteHistory": WriteHistory, "WriteLocks": WriteLocks, "WriteSessions": WriteSessions,
 	"WriteWaiters": WriteWaiters, "WriteMembers": WriteMembers, "WriteReleased": WriteReleased, "WriteRules": WriteRules,
-	"WriteUsage": WriteUsage, "WriteLeft": WriteLeft,
+	"WriteUsage": WriteUsage, "WriteLeftovers": WriteLeftovers,
 	"WriteDeadlocks": WriteDeadlocks, "WriteStatus": WriteStatus, "WriteTop": WriteTop,
 }
 

@@ -80,7 +80,7 @@ var (
 		},
 		Version: 7, Principal: "ops", Operator: true, Read: client.ReadInfo{Linearizable: true},
 		Usage: []admin.Usage{
-			{Principal: "ci", Sessions: 12, Locks: 40, Waiters: 3, Left: 2, Values: 1, ValueBytes: 4096, Memory: 1 << 20},
+			{Principal: "ci", Sessions: 12, Locks: 40, Waiters: 3, Leftovers: 2, Values: 1, ValueBytes: 4096, Memory: 1 << 20},
 			{Principal: "ops", Sessions: 1, Rules: 2},
 		},
 	}
@@ -216,13 +216,13 @@ func TestGolden(t *testing.T) {
 		{"usage", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsage(&rights)) }},
 		{"usage_none", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsage(&admin.Access{})) }},
 		{"left", func(w io.Writer, f Format) error {
-			return WriteLeft(w, f, Left{Left: []Leftover{
-				{Left: admin.Left{Path: "/a", Kind: admin.LeftLock, Token: 7, Principal: "team-a"}, Freed: true},
-				{Left: admin.Left{Path: "/a", Kind: admin.LeftLockDelay, Token: 8, Principal: "team-a"}},
-				{Left: admin.Left{Path: "/b", Kind: admin.LeftValue, Principal: "team-a"}, Problem: "the lock is not free"},
+			return WriteLeftovers(w, f, Leftovers{Leftovers: []Leftover{
+				{Leftover: admin.Leftover{Path: "/a", Kind: admin.LeftoverLock, Token: 7, Principal: "team-a"}, Freed: true},
+				{Leftover: admin.Leftover{Path: "/a", Kind: admin.LeftoverLockDelay, Token: 8, Principal: "team-a"}},
+				{Leftover: admin.Leftover{Path: "/b", Kind: admin.LeftoverValue, Principal: "team-a"}, Problem: "the lock is not free"},
 			}, Read: rights.Read})
 		}},
-		{"left_none", func(w io.Writer, f Format) error { return WriteLeft(w, f, Left{}) }},
+		{"left_none", func(w io.Writer, f Format) error { return WriteLeftovers(w, f, Leftovers{}) }},
 		{"acl", func(w io.Writer, f Format) error { return WriteAccess(w, f, NewAccess(&rights)) }},
 		{"acl_own", func(w io.Writer, f Format) error {
 			own := admin.Access{ACL: admin.ACL{Rules: rights.Rules[1:2]}, Principal: "team-a", Read: rights.Read}

@@ -49,7 +49,7 @@ func usageTable(principals []PrincipalUsage) *table {
 	for _, p := range principals {
 		t.add(p.Principal, ofQuota(p.Sessions, p.Quota.Sessions), number(p.Leases),
 			ofQuota(p.Locks, p.Quota.Locks), ofQuota(p.Waiters, p.Quota.Waiters),
-			number(p.Left), number(p.Values), number(p.Rules), Size(int64(p.Memory+p.ValueBytes)), perSecond(p.Requests), p.Busiest)
+			number(p.Leftovers), number(p.Values), number(p.Rules), Size(int64(p.Memory+p.ValueBytes)), perSecond(p.Requests), p.Busiest)
 	}
 	t.column("LEASES>", slices.ContainsFunc(principals, func(p PrincipalUsage) bool { return p.Leases > 0 }))
 	return t
@@ -57,31 +57,31 @@ func usageTable(principals []PrincipalUsage) *table {
 
 func ofQuota(n, quota uint32) string { return number(n) + onlyIf(quota != 0, " of "+number(quota)) }
 
-// Left is the output of `lockstep acl left`.
-type Left struct {
-	Left []Leftover      `json:"left"`
-	Read client.ReadInfo `json:"read"`
+// Leftovers is the output of `lockstep acl leftovers`.
+type Leftovers struct {
+	Leftovers []Leftover      `json:"leftovers"`
+	Read      client.ReadInfo `json:"read"`
 }
 
 // Leftover is something that outlives its session.
 type Leftover struct {
-	admin.Left
+	admin.Leftover
 	// Freed is set if it was removed, and Problem says why it could not be.
 	Freed   bool   `json:"freed,omitempty"`
 	Problem string `json:"problem,omitempty"`
 }
 
-// WriteLeft prints what outlives its session.
-func WriteLeft(w io.Writer, f Format, l Left) error {
+// WriteLeftovers prints what outlives its session.
+func WriteLeftovers(w io.Writer, f Format, l Leftovers) error {
 	if f != Table {
-		l.Left = nonNil(l.Left)
+		l.Leftovers = nonNil(l.Leftovers)
 		return Document(w, f, l)
 	}
-	if len(l.Left) == 0 {
+	if len(l.Leftovers) == 0 {
 		return emptyRead(l.Read, "Nothing was left behind.\n")
 	}
 	t := newTable("PATH", "WHAT", "TOKEN>", "PRINCIPAL", "")
-	for _, x := range l.Left {
+	for _, x := range l.Leftovers {
 		t.add(x.Path, x.Kind.String(), unlessZero(x.Token), x.Principal, cmp.Or(onlyIf(x.Freed, "freed"), x.Problem))
 	}
 	return withAge(w, t, l.Read)

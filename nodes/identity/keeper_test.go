@@ -269,7 +269,7 @@ func TestLateIntroductionIsNoOldCopy(t *testing.T) {
 }
 
 // The node that remembers what a disk has forgotten may be the last one to answer.
-func TestNodeWaitsForAllVotersButNotForEver(t *testing.T) {
+func TestNodeWaitsForAllVotersButNotForever(t *testing.T) {
 	n1, n2, n3 := formed(t)
 	n2.disk.append(5, n2.disk.members...)
 	returned := start(t, "n1", n1.disk)

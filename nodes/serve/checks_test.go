@@ -57,8 +57,8 @@ func whole() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{Session: 1, Owner: 1, Path: "/a", Token: 1}}},
 		{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: "/a", Consistency: c, After: "/a/b"}}},
 		{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{Prefix: "/a/", AfterPath: "/a/b"}}},
-		{Body: &lockstepv1.ClientFrame_ListLeft{
-			ListLeft: &lockstepv1.ListLeft{Prefix: "/a", Principal: "p", After: &lockstepv1.Left{Path: "/a"}},
+		{Body: &lockstepv1.ClientFrame_ListLeftovers{
+			ListLeftovers: &lockstepv1.ListLeftovers{Prefix: "/a", Principal: "p", After: &lockstepv1.Leftover{Path: "/a"}},
 		}},
 		{Body: &lockstepv1.ClientFrame_ListRules{ListRules: &lockstepv1.ListRules{Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: "/a"}}},
@@ -74,7 +74,7 @@ var elsewhere = map[protoreflect.FullName]string{
 	"lockstep.v1.ACL.principal":       "it belongs to an answer",
 	"lockstep.v1.ACL.info":            "it belongs to an answer",
 	"lockstep.v1.ACL.usage":           "it belongs to an answer",
-	"lockstep.v1.Left.principal":      "it belongs to an answer",
+	"lockstep.v1.Leftover.principal":  "it belongs to an answer",
 	"lockstep.v1.ListHistory.actions": "package audit knows the actions",
 }
 

@@ -171,11 +171,11 @@ func listWaiters(q *request) {
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_WaiterList{WaiterList: out}})
 }
 
-// listLeft lists what has outlived the session that created it.
-func listLeft(q *request) {
-	m, out := q.frame.GetListLeft(), &lockstepv1.LeftList{Info: q.view.info}
+// listLeftovers lists what has outlived the session that created it.
+func listLeftovers(q *request) {
+	m, out := q.frame.GetListLeftovers(), &lockstepv1.LeftoverList{Info: q.view.info}
 	page := newPage(m.GetLimit())
-	for l, principal := range q.view.Left(q.path, wire.LeftAfter(m.GetAfter())) {
+	for l, principal := range q.view.Leftovers(q.path, wire.LeftoverAfter(m.GetAfter())) {
 		if m.GetPrincipal() != "" && principal != m.GetPrincipal() {
 			continue
 		}
@@ -183,9 +183,9 @@ func listLeft(q *request) {
 			out.More = true
 			break
 		}
-		out.Left = append(out.Left, wire.Left(l, principal))
+		out.Leftovers = append(out.Leftovers, wire.Leftover(l, principal))
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LeftList{LeftList: out}})
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LeftoverList{LeftoverList: out}})
 }
 
 // listRules lists the rules that apply at a path, or all rules if the request names no path. Both

@@ -47,7 +47,7 @@ var table = map[protoreflect.Name]*row{
 	// Listings.
 	"list_locks":     {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, answer: listLocks, check: checkListLocks},
 	"list_waiters":   {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, answer: listWaiters, check: checkListWaiters},
-	"list_left":      {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, answer: listLeft, check: checkListLeft},
+	"list_leftovers": {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, answer: listLeftovers, check: checkLeftovers},
 	"list_rules":     {who: readsBelow, path: "path", consistency: asRequested, cost: large, answer: listRules},
 	"explain":        {who: readsLock, path: "path", consistency: asRequested, cost: large, answer: explain},
 	"list_sessions":  {who: anybody, consistency: asRequested, cost: large, answer: listSessions, check: checkListSessions},
@@ -83,8 +83,8 @@ func checkListWaiters(f *lockstepv1.ClientFrame) string {
 	return checkCursor(f.GetListWaiters().GetAfterPath())
 }
 
-func checkListLeft(f *lockstepv1.ClientFrame) string {
-	m := f.GetListLeft()
+func checkLeftovers(f *lockstepv1.ClientFrame) string {
+	m := f.GetListLeftovers()
 	return cmp.Or(checkText("principal", m.GetPrincipal(), engine.MaxPrincipalBytes), checkRulesPath(m.GetAfter().GetPath()))
 }
 

@@ -731,7 +731,7 @@ func Usage(in engine.Usage) (out *lockstepv1.Usage) {
 	out.Principal = in.Principal
 	out.Sessions = in.Sessions
 	out.Waiters = in.Waiters
-	out.Left = in.Left
+	out.Leftovers = in.Leftovers
 	out.Values = in.Values
 	out.ValueBytes = uint64(in.ValueBytes)
 	out.Rules = in.Rules

@@ -31,7 +31,7 @@ func finishEvent(m *lockstepv1.Event, e *engine.Event) {
 	}
 }
 
-func finishUsage(m *lockstepv1.Usage, u engine.Usage) { m.Locks = u.Grants + u.Wanted + u.Left }
+func finishUsage(m *lockstepv1.Usage, u engine.Usage) { m.Locks = u.Grants + u.Wanted + u.Leftovers }
 
 // Position translates a position.
 func Position(p engine.Position) *lockstepv1.Position {
@@ -82,14 +82,14 @@ func Rules(path string, r engine.Rules) *lockstepv1.Rules {
 	}
 }
 
-// Left translates something that outlives its session.
-func Left(l engine.Left, principal string) *lockstepv1.Left {
-	return &lockstepv1.Left{Path: l.Path, Kind: lockstepv1.Left_Kind(l.Kind), Token: uint64(l.Token), Principal: principal}
+// Leftover translates something that outlives its session.
+func Leftover(l engine.Leftover, principal string) *lockstepv1.Leftover {
+	return &lockstepv1.Leftover{Path: l.Path, Kind: lockstepv1.Leftover_Kind(l.Kind), Token: uint64(l.Token), Principal: principal}
 }
 
-// LeftAfter translates the position from which a listing continues.
-func LeftAfter(l *lockstepv1.Left) engine.Left {
-	return engine.Left{Path: l.GetPath(), Kind: engine.LeftKind(Small(l.GetKind())), Token: engine.Token(l.GetToken())}
+// LeftoverAfter translates the position from which a listing continues.
+func LeftoverAfter(l *lockstepv1.Leftover) engine.Leftover {
+	return engine.Leftover{Path: l.GetPath(), Kind: engine.LeftoverKind(Small(l.GetKind())), Token: engine.Token(l.GetToken())}
 }
 
 // ClockMark translates a point after which log time and a leader's clock advanced together.

@@ -36,7 +36,7 @@ func (n *plainNode) firstIndex() uint64 {
 // entries do not fit, and the node receives the same snapshot again, forever. Our wiring halts the
 // node, and a restart reads the correct state: see TestU4_ConflictWithASnapshotIsHealedByARestart
 // in nodes/group/raftwire.
-func TestU4_PlainInstallsTheSameSnapshotForEver(t *testing.T) {
+func TestU4_PlainInstallsTheSameSnapshotForever(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newPlain(t, 3)
 		c.latency = 10 * time.Millisecond

@@ -19,7 +19,7 @@ const hasty = 200 * time.Millisecond
 // goroutine that would receive its request has ended, and it never resets the transfer flag. When
 // the node is elected again, it refuses every proposal. It is a healthy leader otherwise, so no
 // other node replaces it.
-func TestU3_PlainLeaderRefusesEverythingForEver(t *testing.T) {
+func TestU3_PlainLeaderRefusesEverythingForever(t *testing.T) {
 	c := newPlain(t, 3)
 	c.tune = func(cfg *raft.Config) {
 		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = hasty, hasty, hasty

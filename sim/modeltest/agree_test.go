@@ -226,7 +226,7 @@ func readsAgree(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m 
 	require.Equal(t, deadlocks, seenDeadlocks, where)
 	for _, u := range e.Usages() {
 		require.Equal(t, model.Usage{
-			Sessions: int(u.Sessions), Waiters: int(u.Waiters), Locks: int(u.Grants + u.Wanted + u.Left), Rules: int(u.Rules),
+			Sessions: int(u.Sessions), Waiters: int(u.Waiters), Locks: int(u.Grants + u.Wanted + u.Leftovers), Rules: int(u.Rules),
 			Memory: u.Memory, Values: u.ValueBytes, Leases: int(u.Leases),
 		}, m.Usage(u.Principal), "%s: %v", where, u)
 	}

@@ -344,26 +344,26 @@ func (WatchEnded_Reason) EnumDescriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58, 0}
 }
 
-type Left_Kind int32
+type Leftover_Kind int32
 
 const (
-	Left_KIND_UNSPECIFIED Left_Kind = 0
-	Left_KIND_LOCK        Left_Kind = 1
-	Left_KIND_LOCK_DELAY  Left_Kind = 2
-	Left_KIND_VALUE       Left_Kind = 3
-	Left_KIND_RULES       Left_Kind = 4
+	Leftover_KIND_UNSPECIFIED Leftover_Kind = 0
+	Leftover_KIND_LOCK        Leftover_Kind = 1
+	Leftover_KIND_LOCK_DELAY  Leftover_Kind = 2
+	Leftover_KIND_VALUE       Leftover_Kind = 3
+	Leftover_KIND_RULES       Leftover_Kind = 4
 )
 
-// Enum value maps for Left_Kind.
+// Enum value maps for Leftover_Kind.
 var (
-	Left_Kind_name = map[int32]string{
+	Leftover_Kind_name = map[int32]string{
 		0: "KIND_UNSPECIFIED",
 		1: "KIND_LOCK",
 		2: "KIND_LOCK_DELAY",
 		3: "KIND_VALUE",
 		4: "KIND_RULES",
 	}
-	Left_Kind_value = map[string]int32{
+	Leftover_Kind_value = map[string]int32{
 		"KIND_UNSPECIFIED": 0,
 		"KIND_LOCK":        1,
 		"KIND_LOCK_DELAY":  2,
@@ -372,30 +372,30 @@ var (
 	}
 )
 
-func (x Left_Kind) Enum() *Left_Kind {
-	p := new(Left_Kind)
+func (x Leftover_Kind) Enum() *Leftover_Kind {
+	p := new(Leftover_Kind)
 	*p = x
 	return p
 }
 
-func (x Left_Kind) String() string {
+func (x Leftover_Kind) String() string {
 	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
 }
 
-func (Left_Kind) Descriptor() protoreflect.EnumDescriptor {
+func (Leftover_Kind) Descriptor() protoreflect.EnumDescriptor {
 	return file_lockstep_v1_client_proto_enumTypes[5].Descriptor()
 }
 
-func (Left_Kind) Type() protoreflect.EnumType {
+func (Leftover_Kind) Type() protoreflect.EnumType {
 	return &file_lockstep_v1_client_proto_enumTypes[5]
 }
 
-func (x Left_Kind) Number() protoreflect.EnumNumber {
+func (x Leftover_Kind) Number() protoreflect.EnumNumber {
 	return protoreflect.EnumNumber(x)
 }
 
-// Deprecated: Use Left_Kind.Descriptor instead.
-func (Left_Kind) EnumDescriptor() ([]byte, []int) {
+// Deprecated: Use Leftover_Kind.Descriptor instead.
+func (Leftover_Kind) EnumDescriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83, 0}
 }
 
@@ -1097,7 +1097,7 @@ type ClientFrame struct {
 	//	*ClientFrame_ListHistory
 	//	*ClientFrame_SetAcl
 	//	*ClientFrame_GetAcl
-	//	*ClientFrame_ListLeft
+	//	*ClientFrame_ListLeftovers
 	//	*ClientFrame_AcquireLease
 	//	*ClientFrame_ExtendLease
 	//	*ClientFrame_ReleaseLease
@@ -1423,10 +1423,10 @@ func (x *ClientFrame) GetGetAcl() *GetACL {
 	return nil
 }
 
-func (x *ClientFrame) GetListLeft() *ListLeft {
+func (x *ClientFrame) GetListLeftovers() *ListLeftovers {
 	if x != nil {
-		if x, ok := x.Body.(*ClientFrame_ListLeft); ok {
-			return x.ListLeft
+		if x, ok := x.Body.(*ClientFrame_ListLeftovers); ok {
+			return x.ListLeftovers
 		}
 	}
 	return nil
@@ -1610,8 +1610,8 @@ type ClientFrame_GetAcl struct {
 	GetAcl *GetACL `protobuf:"bytes,71,opt,name=get_acl,json=getAcl,proto3,oneof"`
 }
 
-type ClientFrame_ListLeft struct {
-	ListLeft *ListLeft `protobuf:"bytes,110,opt,name=list_left,json=listLeft,proto3,oneof"`
+type ClientFrame_ListLeftovers struct {
+	ListLeftovers *ListLeftovers `protobuf:"bytes,110,opt,name=list_leftovers,json=listLeftovers,proto3,oneof"`
 }
 
 type ClientFrame_AcquireLease struct {
@@ -1698,7 +1698,7 @@ func (*ClientFrame_SetAcl) isClientFrame_Body() {}
 
 func (*ClientFrame_GetAcl) isClientFrame_Body() {}
 
-func (*ClientFrame_ListLeft) isClientFrame_Body() {}
+func (*ClientFrame_ListLeftovers) isClientFrame_Body() {}
 
 func (*ClientFrame_AcquireLease) isClientFrame_Body() {}
 
@@ -1755,7 +1755,7 @@ type NodeFrame struct {
 	//	*NodeFrame_MemberList
 	//	*NodeFrame_History
 	//	*NodeFrame_Acl
-	//	*NodeFrame_LeftList
+	//	*NodeFrame_LeftoverList
 	//	*NodeFrame_Leased
 	//	*NodeFrame_Keys
 	//	*NodeFrame_Script
@@ -2056,10 +2056,10 @@ func (x *NodeFrame) GetAcl() *ACL {
 	return nil
 }
 
-func (x *NodeFrame) GetLeftList() *LeftList {
+func (x *NodeFrame) GetLeftoverList() *LeftoverList {
 	if x != nil {
-		if x, ok := x.Body.(*NodeFrame_LeftList); ok {
-			return x.LeftList
+		if x, ok := x.Body.(*NodeFrame_LeftoverList); ok {
+			return x.LeftoverList
 		}
 	}
 	return nil
@@ -2203,8 +2203,8 @@ type NodeFrame_Acl struct {
 	Acl *ACL `protobuf:"bytes,70,opt,name=acl,proto3,oneof"`
 }
 
-type NodeFrame_LeftList struct {
-	LeftList *LeftList `protobuf:"bytes,110,opt,name=left_list,json=leftList,proto3,oneof"`
+type NodeFrame_LeftoverList struct {
+	LeftoverList *LeftoverList `protobuf:"bytes,110,opt,name=leftover_list,json=leftoverList,proto3,oneof"`
 }
 
 type NodeFrame_Leased struct {
@@ -2271,7 +2271,7 @@ func (*NodeFrame_History) isNodeFrame_Body() {}
 
 func (*NodeFrame_Acl) isNodeFrame_Body() {}
 
-func (*NodeFrame_LeftList) isNodeFrame_Body() {}
+func (*NodeFrame_LeftoverList) isNodeFrame_Body() {}
 
 func (*NodeFrame_Leased) isNodeFrame_Body() {}
 
@@ -7466,7 +7466,7 @@ type Usage struct {
 	Locks   uint32 `protobuf:"varint,3,opt,name=locks,proto3" json:"locks,omitempty"`
 	Waiters uint32 `protobuf:"varint,4,opt,name=waiters,proto3" json:"waiters,omitempty"`
 	// Those of the locks that outlived their sessions: persistent locks and lock delays.
-	Left       uint32 `protobuf:"varint,5,opt,name=left,proto3" json:"left,omitempty"`
+	Leftovers  uint32 `protobuf:"varint,5,opt,name=leftovers,proto3" json:"leftovers,omitempty"`
 	Values     uint32 `protobuf:"varint,6,opt,name=values,proto3" json:"values,omitempty"`
 	ValueBytes uint64 `protobuf:"varint,7,opt,name=value_bytes,json=valueBytes,proto3" json:"value_bytes,omitempty"`
 	Rules      uint32 `protobuf:"varint,8,opt,name=rules,proto3" json:"rules,omitempty"`
@@ -7540,9 +7540,9 @@ func (x *Usage) GetWaiters() uint32 {
 	return 0
 }
 
-func (x *Usage) GetLeft() uint32 {
+func (x *Usage) GetLeftovers() uint32 {
 	if x != nil {
-		return x.Left
+		return x.Leftovers
 	}
 	return 0
 }
@@ -7596,9 +7596,9 @@ func (x *Usage) GetLeases() uint32 {
 	return 0
 }
 
-// ListLeft lists what outlives the session that made it, with the principal that is charged for it. The response is
-// LeftList.
-type ListLeft struct {
+// ListLeftovers lists what outlives the session that made it, with the principal that is charged for it. The response is
+// LeftoverList.
+type ListLeftovers struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Prefix string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	// Only what this principal is charged for; empty for all principals.
@@ -7606,25 +7606,25 @@ type ListLeft struct {
 	Consistency *Consistency `protobuf:"bytes,3,opt,name=consistency,proto3" json:"consistency,omitempty"`
 	Limit       uint32       `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	// The last item of the previous page.
-	After         *Left `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
+	After         *Leftover `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ListLeft) Reset() {
-	*x = ListLeft{}
+func (x *ListLeftovers) Reset() {
+	*x = ListLeftovers{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ListLeft) String() string {
+func (x *ListLeftovers) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ListLeft) ProtoMessage() {}
+func (*ListLeftovers) ProtoMessage() {}
 
-func (x *ListLeft) ProtoReflect() protoreflect.Message {
+func (x *ListLeftovers) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -7636,69 +7636,69 @@ func (x *ListLeft) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ListLeft.ProtoReflect.Descriptor instead.
-func (*ListLeft) Descriptor() ([]byte, []int) {
+// Deprecated: Use ListLeftovers.ProtoReflect.Descriptor instead.
+func (*ListLeftovers) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
 }
 
-func (x *ListLeft) GetPrefix() string {
+func (x *ListLeftovers) GetPrefix() string {
 	if x != nil {
 		return x.Prefix
 	}
 	return ""
 }
 
-func (x *ListLeft) GetPrincipal() string {
+func (x *ListLeftovers) GetPrincipal() string {
 	if x != nil {
 		return x.Principal
 	}
 	return ""
 }
 
-func (x *ListLeft) GetConsistency() *Consistency {
+func (x *ListLeftovers) GetConsistency() *Consistency {
 	if x != nil {
 		return x.Consistency
 	}
 	return nil
 }
 
-func (x *ListLeft) GetLimit() uint32 {
+func (x *ListLeftovers) GetLimit() uint32 {
 	if x != nil {
 		return x.Limit
 	}
 	return 0
 }
 
-func (x *ListLeft) GetAfter() *Left {
+func (x *ListLeftovers) GetAfter() *Leftover {
 	if x != nil {
 		return x.After
 	}
 	return nil
 }
 
-type LeftList struct {
+type LeftoverList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Left          []*Left                `protobuf:"bytes,1,rep,name=left,proto3" json:"left,omitempty"`
+	Leftovers     []*Leftover            `protobuf:"bytes,1,rep,name=leftovers,proto3" json:"leftovers,omitempty"`
 	Info          *ReadInfo              `protobuf:"bytes,2,opt,name=info,proto3" json:"info,omitempty"`
 	More          bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *LeftList) Reset() {
-	*x = LeftList{}
+func (x *LeftoverList) Reset() {
+	*x = LeftoverList{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *LeftList) String() string {
+func (x *LeftoverList) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*LeftList) ProtoMessage() {}
+func (*LeftoverList) ProtoMessage() {}
 
-func (x *LeftList) ProtoReflect() protoreflect.Message {
+func (x *LeftoverList) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -7710,36 +7710,36 @@ func (x *LeftList) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use LeftList.ProtoReflect.Descriptor instead.
-func (*LeftList) Descriptor() ([]byte, []int) {
+// Deprecated: Use LeftoverList.ProtoReflect.Descriptor instead.
+func (*LeftoverList) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
 }
 
-func (x *LeftList) GetLeft() []*Left {
+func (x *LeftoverList) GetLeftovers() []*Leftover {
 	if x != nil {
-		return x.Left
+		return x.Leftovers
 	}
 	return nil
 }
 
-func (x *LeftList) GetInfo() *ReadInfo {
+func (x *LeftoverList) GetInfo() *ReadInfo {
 	if x != nil {
 		return x.Info
 	}
 	return nil
 }
 
-func (x *LeftList) GetMore() bool {
+func (x *LeftoverList) GetMore() bool {
 	if x != nil {
 		return x.More
 	}
 	return false
 }
 
-type Left struct {
+type Leftover struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
-	Kind  Left_Kind              `protobuf:"varint,2,opt,name=kind,proto3,enum=lockstep.v1.Left_Kind" json:"kind,omitempty"`
+	Kind  Leftover_Kind          `protobuf:"varint,2,opt,name=kind,proto3,enum=lockstep.v1.Leftover_Kind" json:"kind,omitempty"`
 	// The token of the lock, or of the grant that the lock delay follows.
 	Token         uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
 	Principal     string `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
@@ -7747,20 +7747,20 @@ type Left struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Left) Reset() {
-	*x = Left{}
+func (x *Leftover) Reset() {
+	*x = Leftover{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Left) String() string {
+func (x *Leftover) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Left) ProtoMessage() {}
+func (*Leftover) ProtoMessage() {}
 
-func (x *Left) ProtoReflect() protoreflect.Message {
+func (x *Leftover) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -7772,33 +7772,33 @@ func (x *Left) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Left.ProtoReflect.Descriptor instead.
-func (*Left) Descriptor() ([]byte, []int) {
+// Deprecated: Use Leftover.ProtoReflect.Descriptor instead.
+func (*Leftover) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
 }
 
-func (x *Left) GetPath() string {
+func (x *Leftover) GetPath() string {
 	if x != nil {
 		return x.Path
 	}
 	return ""
 }
 
-func (x *Left) GetKind() Left_Kind {
+func (x *Leftover) GetKind() Leftover_Kind {
 	if x != nil {
 		return x.Kind
 	}
-	return Left_KIND_UNSPECIFIED
+	return Leftover_KIND_UNSPECIFIED
 }
 
-func (x *Left) GetToken() uint64 {
+func (x *Leftover) GetToken() uint64 {
 	if x != nil {
 		return x.Token
 	}
 	return 0
 }
 
-func (x *Left) GetPrincipal() string {
+func (x *Leftover) GetPrincipal() string {
 	if x != nil {
 		return x.Principal
 	}
@@ -10890,27 +10890,27 @@ func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
 	return nil
 }
 
-type ListLeftResponse struct {
+type ListLeftoversResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	LeftList      *LeftList              `protobuf:"bytes,110,opt,name=left_list,json=leftList,proto3" json:"left_list,omitempty"`
+	LeftoverList  *LeftoverList          `protobuf:"bytes,110,opt,name=leftover_list,json=leftoverList,proto3" json:"leftover_list,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ListLeftResponse) Reset() {
-	*x = ListLeftResponse{}
+func (x *ListLeftoversResponse) Reset() {
+	*x = ListLeftoversResponse{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ListLeftResponse) String() string {
+func (x *ListLeftoversResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ListLeftResponse) ProtoMessage() {}
+func (*ListLeftoversResponse) ProtoMessage() {}
 
-func (x *ListLeftResponse) ProtoReflect() protoreflect.Message {
+func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -10922,14 +10922,14 @@ func (x *ListLeftResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ListLeftResponse.ProtoReflect.Descriptor instead.
-func (*ListLeftResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use ListLeftoversResponse.ProtoReflect.Descriptor instead.
+func (*ListLeftoversResponse) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
 }
 
-func (x *ListLeftResponse) GetLeftList() *LeftList {
+func (x *ListLeftoversResponse) GetLeftoverList() *LeftoverList {
 	if x != nil {
-		return x.LeftList
+		return x.LeftoverList
 	}
 	return nil
 }
@@ -11406,7 +11406,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\aproblem\x18\a \x01(\v2\x14.lockstep.v1.ProblemR\aproblem\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\b \x01(\tR\tclusterId\x12=\n" +
-	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\"\xac\x11\n" +
+	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\"\xbb\x11\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12=\n" +
 	"\fopen_session\x18\x02 \x01(\v2\x18.lockstep.v1.OpenSessionH\x00R\vopenSession\x12=\n" +
@@ -11445,8 +11445,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\rchange_member\x18= \x01(\v2\x19.lockstep.v1.ChangeMemberH\x00R\fchangeMember\x12=\n" +
 	"\flist_history\x18U \x01(\v2\x18.lockstep.v1.ListHistoryH\x00R\vlistHistory\x12.\n" +
 	"\aset_acl\x18F \x01(\v2\x13.lockstep.v1.SetACLH\x00R\x06setAcl\x12.\n" +
-	"\aget_acl\x18G \x01(\v2\x13.lockstep.v1.GetACLH\x00R\x06getAcl\x124\n" +
-	"\tlist_left\x18n \x01(\v2\x15.lockstep.v1.ListLeftH\x00R\blistLeft\x12@\n" +
+	"\aget_acl\x18G \x01(\v2\x13.lockstep.v1.GetACLH\x00R\x06getAcl\x12C\n" +
+	"\x0elist_leftovers\x18n \x01(\v2\x1a.lockstep.v1.ListLeftoversH\x00R\rlistLeftovers\x12@\n" +
 	"\racquire_lease\x18x \x01(\v2\x19.lockstep.v1.AcquireLeaseH\x00R\facquireLease\x12=\n" +
 	"\fextend_lease\x18y \x01(\v2\x18.lockstep.v1.ExtendLeaseH\x00R\vextendLease\x12@\n" +
 	"\rrelease_lease\x18z \x01(\v2\x19.lockstep.v1.ReleaseLeaseH\x00R\freleaseLease\x12:\n" +
@@ -11455,7 +11455,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vchange_keys\x18| \x01(\v2\x17.lockstep.v1.ChangeKeysH\x00R\n" +
 	"changeKeys\x12=\n" +
 	"\fshare_script\x18} \x01(\v2\x18.lockstep.v1.ShareScriptH\x00R\vshareScriptB\x06\n" +
-	"\x04body\"\xe0\r\n" +
+	"\x04body\"\xec\r\n" +
 	"\tNodeFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\asession\x18\x13 \x01(\x04R\asession\x12\x1a\n" +
@@ -11488,8 +11488,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vmember_list\x18< \x01(\v2\x17.lockstep.v1.MemberListH\x00R\n" +
 	"memberList\x120\n" +
 	"\ahistory\x18U \x01(\v2\x14.lockstep.v1.HistoryH\x00R\ahistory\x12$\n" +
-	"\x03acl\x18F \x01(\v2\x10.lockstep.v1.ACLH\x00R\x03acl\x124\n" +
-	"\tleft_list\x18n \x01(\v2\x15.lockstep.v1.LeftListH\x00R\bleftList\x12-\n" +
+	"\x03acl\x18F \x01(\v2\x10.lockstep.v1.ACLH\x00R\x03acl\x12@\n" +
+	"\rleftover_list\x18n \x01(\v2\x19.lockstep.v1.LeftoverListH\x00R\fleftoverList\x12-\n" +
 	"\x06leased\x18x \x01(\v2\x13.lockstep.v1.LeasedH\x00R\x06leased\x12'\n" +
 	"\x04keys\x18| \x01(\v2\x11.lockstep.v1.KeysH\x00R\x04keys\x12-\n" +
 	"\x06script\x18} \x01(\v2\x13.lockstep.v1.ScriptH\x00R\x06scriptB\x06\n" +
@@ -11907,13 +11907,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\boperator\x18\x06 \x01(\bR\boperator\x12)\n" +
 	"\x04info\x18\a \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12(\n" +
 	"\x05usage\x18n \x03(\v2\x12.lockstep.v1.UsageR\x05usage\x123\n" +
-	"\tpasswords\x18o \x03(\v2\x15.lockstep.v1.PasswordR\tpasswords\"\xce\x02\n" +
+	"\tpasswords\x18o \x03(\v2\x15.lockstep.v1.PasswordR\tpasswords\"\xd8\x02\n" +
 	"\x05Usage\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x1a\n" +
 	"\bsessions\x18\x02 \x01(\rR\bsessions\x12\x14\n" +
 	"\x05locks\x18\x03 \x01(\rR\x05locks\x12\x18\n" +
-	"\awaiters\x18\x04 \x01(\rR\awaiters\x12\x12\n" +
-	"\x04left\x18\x05 \x01(\rR\x04left\x12\x16\n" +
+	"\awaiters\x18\x04 \x01(\rR\awaiters\x12\x1c\n" +
+	"\tleftovers\x18\x05 \x01(\rR\tleftovers\x12\x16\n" +
 	"\x06values\x18\x06 \x01(\rR\x06values\x12\x1f\n" +
 	"\vvalue_bytes\x18\a \x01(\x04R\n" +
 	"valueBytes\x12\x14\n" +
@@ -11922,20 +11922,20 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x13requests_per_second\x18\n" +
 	" \x01(\x01R\x11requestsPerSecond\x12\x18\n" +
 	"\abusiest\x18\v \x01(\tR\abusiest\x12\x16\n" +
-	"\x06leases\x18\f \x01(\rR\x06leases\"\xbb\x01\n" +
-	"\bListLeft\x12\x16\n" +
+	"\x06leases\x18\f \x01(\rR\x06leases\"\xc4\x01\n" +
+	"\rListLeftovers\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1c\n" +
 	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12:\n" +
 	"\vconsistency\x18\x03 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x14\n" +
-	"\x05limit\x18\x04 \x01(\rR\x05limit\x12'\n" +
-	"\x05after\x18\x05 \x01(\v2\x11.lockstep.v1.LeftR\x05after\"p\n" +
-	"\bLeftList\x12%\n" +
-	"\x04left\x18\x01 \x03(\v2\x11.lockstep.v1.LeftR\x04left\x12)\n" +
+	"\x05limit\x18\x04 \x01(\rR\x05limit\x12+\n" +
+	"\x05after\x18\x05 \x01(\v2\x15.lockstep.v1.LeftoverR\x05after\"\x82\x01\n" +
+	"\fLeftoverList\x123\n" +
+	"\tleftovers\x18\x01 \x03(\v2\x15.lockstep.v1.LeftoverR\tleftovers\x12)\n" +
 	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"\xdc\x01\n" +
-	"\x04Left\x12\x12\n" +
-	"\x04path\x18\x01 \x01(\tR\x04path\x12*\n" +
-	"\x04kind\x18\x02 \x01(\x0e2\x16.lockstep.v1.Left.KindR\x04kind\x12\x14\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"\xe4\x01\n" +
+	"\bLeftover\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12.\n" +
+	"\x04kind\x18\x02 \x01(\x0e2\x1a.lockstep.v1.Leftover.KindR\x04kind\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x1c\n" +
 	"\tprincipal\x18\x04 \x01(\tR\tprincipal\"`\n" +
 	"\x04Kind\x12\x14\n" +
@@ -12168,9 +12168,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\tlock_list\x18\x0e \x01(\v2\x15.lockstep.v1.LockListR\blockList\"O\n" +
 	"\x13ListWaitersResponse\x128\n" +
 	"\vwaiter_list\x18\x10 \x01(\v2\x17.lockstep.v1.WaiterListR\n" +
-	"waiterList\"F\n" +
-	"\x10ListLeftResponse\x122\n" +
-	"\tleft_list\x18n \x01(\v2\x15.lockstep.v1.LeftListR\bleftList\"W\n" +
+	"waiterList\"W\n" +
+	"\x15ListLeftoversResponse\x12>\n" +
+	"\rleftover_list\x18n \x01(\v2\x19.lockstep.v1.LeftoverListR\fleftoverList\"W\n" +
 	"\x15ListDeadlocksResponse\x12>\n" +
 	"\rdeadlock_list\x183 \x01(\v2\x19.lockstep.v1.DeadlockListR\fdeadlockList\"M\n" +
 	"\x0fExplainResponse\x12:\n" +
@@ -12207,7 +12207,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
 	"GetSession\x12\x17.lockstep.v1.GetSession\x1a\x1f.lockstep.v1.GetSessionResponse\x12L\n" +
 	"\fListSessions\x12\x19.lockstep.v1.ListSessions\x1a!.lockstep.v1.ListSessionsResponse\x12C\n" +
-	"\x06Follow\x12\x1a.lockstep.v1.FollowRequest\x1a\x1b.lockstep.v1.FollowResponse0\x012\xc7\t\n" +
+	"\x06Follow\x12\x1a.lockstep.v1.FollowRequest\x1a\x1b.lockstep.v1.FollowResponse0\x012\xd6\t\n" +
 	"\vLockService\x12=\n" +
 	"\aAcquire\x12\x14.lockstep.v1.Acquire\x1a\x1c.lockstep.v1.AcquireResponse\x12=\n" +
 	"\aConvert\x12\x14.lockstep.v1.Convert\x1a\x1c.lockstep.v1.ConvertResponse\x12:\n" +
@@ -12221,8 +12221,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\bSetRules\x12\x15.lockstep.v1.SetRules\x1a\x1d.lockstep.v1.SetRulesResponse\x12C\n" +
 	"\tListRules\x12\x16.lockstep.v1.ListRules\x1a\x1e.lockstep.v1.ListRulesResponse\x12C\n" +
 	"\tListLocks\x12\x16.lockstep.v1.ListLocks\x1a\x1e.lockstep.v1.ListLocksResponse\x12I\n" +
-	"\vListWaiters\x12\x18.lockstep.v1.ListWaiters\x1a .lockstep.v1.ListWaitersResponse\x12@\n" +
-	"\bListLeft\x12\x15.lockstep.v1.ListLeft\x1a\x1d.lockstep.v1.ListLeftResponse\x12O\n" +
+	"\vListWaiters\x12\x18.lockstep.v1.ListWaiters\x1a .lockstep.v1.ListWaitersResponse\x12O\n" +
+	"\rListLeftovers\x12\x1a.lockstep.v1.ListLeftovers\x1a\".lockstep.v1.ListLeftoversResponse\x12O\n" +
 	"\rListDeadlocks\x12\x1a.lockstep.v1.ListDeadlocks\x1a\".lockstep.v1.ListDeadlocksResponse\x12=\n" +
 	"\aExplain\x12\x14.lockstep.v1.Explain\x1a\x1c.lockstep.v1.ExplainResponse\x12I\n" +
 	"\vListHistory\x12\x18.lockstep.v1.ListHistory\x1a .lockstep.v1.ListHistoryResponse\x12;\n" +
@@ -12255,7 +12255,7 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(Cancelled_Outcome)(0),          // 2: lockstep.v1.Cancelled.Outcome
 	(HeartbeatResult_State)(0),      // 3: lockstep.v1.HeartbeatResult.State
 	(WatchEnded_Reason)(0),          // 4: lockstep.v1.WatchEnded.Reason
-	(Left_Kind)(0),                  // 5: lockstep.v1.Left.Kind
+	(Leftover_Kind)(0),              // 5: lockstep.v1.Leftover.Kind
 	(ChangeMember_Change)(0),        // 6: lockstep.v1.ChangeMember.Change
 	(*Hello)(nil),                   // 7: lockstep.v1.Hello
 	(*Introduction)(nil),            // 8: lockstep.v1.Introduction
@@ -12338,9 +12338,9 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*GetACL)(nil),                  // 85: lockstep.v1.GetACL
 	(*ACL)(nil),                     // 86: lockstep.v1.ACL
 	(*Usage)(nil),                   // 87: lockstep.v1.Usage
-	(*ListLeft)(nil),                // 88: lockstep.v1.ListLeft
-	(*LeftList)(nil),                // 89: lockstep.v1.LeftList
-	(*Left)(nil),                    // 90: lockstep.v1.Left
+	(*ListLeftovers)(nil),           // 88: lockstep.v1.ListLeftovers
+	(*LeftoverList)(nil),            // 89: lockstep.v1.LeftoverList
+	(*Leftover)(nil),                // 90: lockstep.v1.Leftover
 	(*AccessRule)(nil),              // 91: lockstep.v1.AccessRule
 	(*Quota)(nil),                   // 92: lockstep.v1.Quota
 	(*RevokedCertificate)(nil),      // 93: lockstep.v1.RevokedCertificate
@@ -12387,7 +12387,7 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*ListRulesResponse)(nil),       // 134: lockstep.v1.ListRulesResponse
 	(*ListLocksResponse)(nil),       // 135: lockstep.v1.ListLocksResponse
 	(*ListWaitersResponse)(nil),     // 136: lockstep.v1.ListWaitersResponse
-	(*ListLeftResponse)(nil),        // 137: lockstep.v1.ListLeftResponse
+	(*ListLeftoversResponse)(nil),   // 137: lockstep.v1.ListLeftoversResponse
 	(*ListDeadlocksResponse)(nil),   // 138: lockstep.v1.ListDeadlocksResponse
 	(*ExplainResponse)(nil),         // 139: lockstep.v1.ExplainResponse
 	(*ListHistoryResponse)(nil),     // 140: lockstep.v1.ListHistoryResponse
@@ -12456,7 +12456,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	100, // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
 	95,  // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
 	85,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
-	88,  // 39: lockstep.v1.ClientFrame.list_left:type_name -> lockstep.v1.ListLeft
+	88,  // 39: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
 	31,  // 40: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
 	32,  // 41: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
 	33,  // 42: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
@@ -12489,7 +12489,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	98,  // 69: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
 	102, // 70: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
 	86,  // 71: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	89,  // 72: lockstep.v1.NodeFrame.left_list:type_name -> lockstep.v1.LeftList
+	89,  // 72: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
 	41,  // 73: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
 	37,  // 74: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
 	40,  // 75: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
@@ -12598,11 +12598,11 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	68,  // 178: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
 	87,  // 179: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
 	94,  // 180: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	67,  // 181: lockstep.v1.ListLeft.consistency:type_name -> lockstep.v1.Consistency
-	90,  // 182: lockstep.v1.ListLeft.after:type_name -> lockstep.v1.Left
-	90,  // 183: lockstep.v1.LeftList.left:type_name -> lockstep.v1.Left
-	68,  // 184: lockstep.v1.LeftList.info:type_name -> lockstep.v1.ReadInfo
-	5,   // 185: lockstep.v1.Left.kind:type_name -> lockstep.v1.Left.Kind
+	67,  // 181: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
+	90,  // 182: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
+	90,  // 183: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
+	68,  // 184: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
+	5,   // 185: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
 	14,  // 186: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
 	86,  // 187: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
 	94,  // 188: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
@@ -12649,7 +12649,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	78,  // 229: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
 	71,  // 230: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
 	75,  // 231: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	89,  // 232: lockstep.v1.ListLeftResponse.left_list:type_name -> lockstep.v1.LeftList
+	89,  // 232: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
 	80,  // 233: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
 	82,  // 234: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
 	102, // 235: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
@@ -12681,7 +12681,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	77,  // 261: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
 	70,  // 262: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
 	74,  // 263: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	88,  // 264: lockstep.v1.LockService.ListLeft:input_type -> lockstep.v1.ListLeft
+	88,  // 264: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
 	79,  // 265: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
 	81,  // 266: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
 	100, // 267: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
@@ -12715,7 +12715,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	134, // 295: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
 	135, // 296: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
 	136, // 297: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	137, // 298: lockstep.v1.LockService.ListLeft:output_type -> lockstep.v1.ListLeftResponse
+	137, // 298: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
 	138, // 299: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
 	139, // 300: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
 	140, // 301: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
@@ -12770,7 +12770,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_ListHistory)(nil),
 		(*ClientFrame_SetAcl)(nil),
 		(*ClientFrame_GetAcl)(nil),
-		(*ClientFrame_ListLeft)(nil),
+		(*ClientFrame_ListLeftovers)(nil),
 		(*ClientFrame_AcquireLease)(nil),
 		(*ClientFrame_ExtendLease)(nil),
 		(*ClientFrame_ReleaseLease)(nil),
@@ -12805,7 +12805,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*NodeFrame_MemberList)(nil),
 		(*NodeFrame_History)(nil),
 		(*NodeFrame_Acl)(nil),
-		(*NodeFrame_LeftList)(nil),
+		(*NodeFrame_LeftoverList)(nil),
 		(*NodeFrame_Leased)(nil),
 		(*NodeFrame_Keys)(nil),
 		(*NodeFrame_Script)(nil),

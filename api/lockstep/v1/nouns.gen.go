@@ -754,8 +754,8 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "set_acl"
 	case *ClientFrame_GetAcl:
 		return "get_acl"
-	case *ClientFrame_ListLeft:
-		return "list_left"
+	case *ClientFrame_ListLeftovers:
+		return "list_leftovers"
 	case *ClientFrame_AcquireLease:
 		return "acquire_lease"
 	case *ClientFrame_ExtendLease:

@@ -1,4 +1,4 @@
-left:
+leftovers:
   - path: /a
     kind: lock
     token: "7"

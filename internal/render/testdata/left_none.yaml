@@ -1,4 +1,4 @@
-left: []
+leftovers: []
 read:
   node: ""
   position: "0.0"

@@ -37,14 +37,14 @@ Operators see the 1,000 principals with the highest usage. Other clients see onl
 	return cmd
 }
 
-// maxConcurrentFrees bounds the concurrent requests of "acl left --free".
+// maxConcurrentFrees bounds the concurrent requests of "acl leftovers --free".
 const maxConcurrentFrees = 60
 
 func leftCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	var prefix string
 	var free bool
 	cmd := &cobra.Command{
-		Use:   "left [PRINCIPAL]",
+		Use:   "leftovers [PRINCIPAL]",
 		Short: "Show or free what outlived its session",
 		Long: `Lists what outlives the session that made it, and the principal that is charged for it: persistent
 locks, lock delays, values of locks, and rules of namespaces.
@@ -53,9 +53,9 @@ With --free, removes everything that it lists, for example after a team is gone:
 clears the values, and removes the rules. Lock delays expire on their own within an hour.
 
 Exit codes: 0, or 75 if something could not be freed, such as the value of a lock that is held.` + cli.StaleHelp,
-		Example: `  lockstep acl left
-  lockstep acl left team-a --at /shared
-  lockstep acl left team-a --free`,
+		Example: `  lockstep acl leftovers
+  lockstep acl leftovers team-a --at /shared
+  lockstep acl leftovers team-a --free`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	read := cli.AddReadFlags(conn, cmd)
@@ -64,7 +64,7 @@ Exit codes: 0, or 75 if something could not be freed, such as the value of a loc
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		principal := cli.OptionalArg(args, 0)
 		if free && principal == "" {
-			return cli.Usagef("lockstep acl left: PRINCIPAL is missing: --free requires one")
+			return cli.Usagef("lockstep acl leftovers: PRINCIPAL is missing: --free requires one")
 		}
 		if err := cli.PrefixArg(cmd, []string{prefix}); err != nil {
 			return err
@@ -73,31 +73,31 @@ Exit codes: 0, or 75 if something could not be freed, such as the value of a loc
 			var remover *client.Session
 			if free {
 				var err error
-				remover, err = c.NewSession(ctx, client.WithLabel(cli.Label("acl left")))
+				remover, err = c.NewSession(ctx, client.WithLabel(cli.Label("acl leftovers")))
 				if err != nil {
 					return err
 				}
 				defer cli.EndSession(out, remover)
 				ctx = cmd.Context() // it takes minutes to list and free a million locks
 			}
-			var l render.Left
-			all, info, err := admin.New(c).ListLeft(ctx, prefix, principal, read.Options()...)
+			var l render.Leftovers
+			all, info, err := admin.New(c).ListLeftovers(ctx, prefix, principal, read.Options()...)
 			l.Read = info
 			if err != nil {
 				return err
 			}
 			for _, x := range all {
-				l.Left = append(l.Left, render.Leftover{Left: x})
+				l.Leftovers = append(l.Leftovers, render.Leftover{Leftover: x})
 			}
 			if free {
-				if err := freeLeftovers(ctx, admin.InSession(remover), l.Left); err != nil {
+				if err := freeLeftovers(ctx, admin.InSession(remover), l.Leftovers); err != nil {
 					return err
 				}
 			}
-			if err := render.WriteLeft(out.Stdout, *read.Format, l); err != nil {
+			if err := render.WriteLeftovers(out.Stdout, *read.Format, l); err != nil {
 				return err
 			}
-			if slices.ContainsFunc(l.Left, func(x render.Leftover) bool { return x.Problem != "" }) {
+			if slices.ContainsFunc(l.Leftovers, func(x render.Leftover) bool { return x.Problem != "" }) {
 				return cli.ExitError(cli.ExitNotAcquired)
 			}
 			return nil
@@ -109,13 +109,13 @@ Exit codes: 0, or 75 if something could not be freed, such as the value of a loc
 // freeLeftovers removes what was left behind, and records what could not be removed. The order matters: the value of a held lock
 // cannot be cleared, and some rules cannot change while their namespace has locks.
 func freeLeftovers(ctx context.Context, operator *admin.Client, all []render.Leftover) error {
-	for _, kind := range []admin.LeftKind{admin.LeftLock, admin.LeftValue, admin.LeftRules} {
+	for _, kind := range []admin.LeftoverKind{admin.LeftoverLock, admin.LeftoverValue, admin.LeftoverRules} {
 		var freeing errgroup.Group
 		freeing.SetLimit(maxConcurrentFrees)
 		for i := range all {
 			if x := &all[i]; x.Kind == kind {
 				freeing.Go(func() error {
-					err := operator.Free(ctx, x.Left)
+					err := operator.Free(ctx, x.Leftover)
 					x.Freed = err == nil
 					if err != nil {
 						x.Problem = cli.Message(err)
