@@ -23,7 +23,7 @@ type Network interface {
 
 // Listener accepts connections that peers open.
 type Listener interface {
-	// Accept returns the next authenticated connection. After Close it returns ErrClosed.
+	// Accept returns the next authenticated connection, which the peer may already have abandoned. After Close it returns ErrClosed.
 	Accept(ctx context.Context) (Conn, error)
 	// Addr returns the address that others can dial.
 	Addr() string

@@ -65,8 +65,20 @@ func testLongPause(t *testing.T, p *pair) {
 	require.ErrorIs(t, err, transport.ErrUnreachable)
 	p.Unpause()
 	require.ErrorIs(t, p.ended(t, p.server), transport.ErrLost, "it finds out when it goes on")
+
+	// The failed dial has waited in the server's socket. The listener may deliver it before it notices that the client has gone.
 	p.client, p.server = p.dial(t)
-	p.stream(t)
+	client, err = p.client.OpenStream(p.ctx, transport.PurposeOps)
+	require.NoError(t, err)
+	write(t, client, "!")
+	server, err := p.server.AcceptStream(p.ctx)
+	if err != nil {
+		p.server, err = p.listener.Accept(p.ctx)
+		require.NoError(t, err)
+		server, err = p.server.AcceptStream(p.ctx)
+	}
+	require.NoError(t, err)
+	require.Equal(t, "!", read(t, server, 1))
 }
 
 // readInTime reads while time passes.
