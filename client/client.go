@@ -185,12 +185,7 @@ func (c *Client) withTimeout(ctx context.Context, d time.Duration) (context.Cont
 
 // pause waits after attempt n, before the next one. It returns false if ctx ended.
 func (c *Client) pause(ctx context.Context, n int) bool {
-	return c.sleep(ctx, c.backoffFor(n))
-}
-
-// sleep waits for d. It returns false if ctx ends first.
-func (c *Client) sleep(ctx context.Context, d time.Duration) bool {
-	timer := c.mono().NewTimer(d)
+	timer := c.mono().NewTimer(c.backoffFor(n))
 	defer timer.Stop()
 	select {
 	case <-timer.Chan():

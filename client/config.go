@@ -34,8 +34,7 @@ type Config struct {
 	// Connections is the number of connections that the sessions are spread over, 1 to
 	// MaxConnections.
 	Connections int
-	// DialTimeout bounds one attempt to connect. It must be positive. A process that is starved of CPU time first
-	// pauses up to four times, for at most DialTimeout each, so it may lose its locks when its node fails.
+	// DialTimeout bounds one attempt to connect. It must be positive.
 	DialTimeout time.Duration
 	// RequestTimeout is how long a request may stay unanswered before its caller gets
 	// ErrUnavailable or ErrOutcomeUnknown. 0 means that only the caller's context bounds the

@@ -27,12 +27,8 @@ func (l *link) connect(ctx context.Context, avoid string) (*conn, error) {
 		if len(addresses) > 0 {
 			address := addresses[0]
 			addresses = addresses[1:]
-			first := running+len(errs) == 0
 			running++
 			go func() {
-				if !first { // the caller has waited for the first
-					l.client.awaitCPU(ctx)
-				}
 				c, err := l.openConn(ctx, address)
 				results <- dialResult{c, err}
 			}()

@@ -157,7 +157,6 @@ func (l *link) seek(n *conn, g searchGoal) {
 
 // reach opens a connection that meets the goal, or returns nil.
 func (l *link) reach(n *conn, g searchGoal) *conn {
-	l.client.awaitCPU(l.ctx)
 	l.mu.Lock()
 	needless := l.conn != n || g.answeredLocked(n)
 	l.mu.Unlock()

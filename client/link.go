@@ -74,7 +74,6 @@ func (l *link) start() {
 // run maintains a connection until the client is closed.
 func (l *link) run() {
 	for tries := 0; l.ctx.Err() == nil; {
-		l.client.awaitCPU(l.ctx)
 		c, err := l.connect(l.ctx, "")
 		switch {
 		case err != nil:

@@ -34,7 +34,8 @@ import (
 // `lockstep config` shows what a program without options would use.
 //
 // One client serves all goroutines of a program. Clients share no state, so a program that needs hundreds of them
-// should open a few dozen at a time.
+// should open a few dozen at a time. A thousand busy clients in one process can starve each other with handshakes when
+// they reconnect, and lose their sessions. Use one client with many sessions instead.
 //
 // Certificates in files may be renewed while the client runs: each new connection uses those that the files have then.
 // A connection outlives its certificate, but not the trust in the authority that issued it.

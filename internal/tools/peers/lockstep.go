@@ -6,17 +6,25 @@ import (
 	"path/filepath"
 
 	"lockstep/client"
+	"lockstep/internal/launch"
+	"lockstep/transport"
+	"lockstep/transport/clocks/system"
 )
+
+// maxHandshakes bounds the concurrent dials of all clients of a cluster. Real clients have CPUs of their own. These share
+// one process, where thousands of handshakes would keep each other from finishing.
+const maxHandshakes = 16
 
 // lockstepCluster is a cluster of three nodes as `lockstepd dev` starts it, with mutual TLS and syncs. Its clients have the
 // default options, and find the leader themselves.
 type lockstepCluster struct {
 	processes
-	data string
+	data       string
+	handshakes chan struct{}
 }
 
 func startLockstep(dir string, o options) (service, error) {
-	c := &lockstepCluster{data: filepath.Join(dir, "lockstep")}
+	c := &lockstepCluster{data: filepath.Join(dir, "lockstep"), handshakes: make(chan struct{}, maxHandshakes)}
 	return c, c.start(dir, "lockstep", o.lockstepd, "dev", "--data", c.data)
 }
 
@@ -34,11 +42,43 @@ func (c *lockstepCluster) ready(ctx context.Context) error {
 }
 
 func (c *lockstepCluster) dial(ctx context.Context) (connection, error) {
-	opened, err := client.Open(ctx, client.WithDataDir(c.data))
+	layout := launch.Layout{Root: c.data}
+	plan, err := layout.Plan()
 	if err != nil {
 		return nil, err
 	}
+	if plan == nil {
+		return nil, errors.New("the cluster has not started yet")
+	}
+	network, err := layout.Network("", transport.Auto)
+	if err != nil {
+		return nil, err
+	}
+	release := func() { _ = network.Close() }
+	opened, err := client.New(ctx, client.DefaultConfig(plan.Addresses()...), client.Deps{
+		Network: limitedNetwork{network, c.handshakes}, Clocks: system.Clocks(), Rand: system.Rand(), Closed: release,
+	})
+	if err != nil {
+		release()
+		return nil, err
+	}
 	return lockstepConnection{opened}, nil
+}
+
+// limitedNetwork holds a slot of a semaphore during each dial.
+type limitedNetwork struct {
+	transport.Network
+	slots chan struct{}
+}
+
+func (n limitedNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
+	select {
+	case n.slots <- struct{}{}:
+		defer func() { <-n.slots }()
+		return n.Network.Dial(ctx, address)
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
 }
 
 type lockstepConnection struct{ *client.Client }
