@@ -192,9 +192,9 @@ func ignoredSignals(t *testing.T, c *harness.Cluster) {
 	}
 	built, err := buildinfo.ReadFile(harness.Binary(t, "lockstep"))
 	require.NoError(t, err)
-	for _, ignored := range []string{"HUP INT", "TERM", "QUIT PIPE", "USR1 USR2 ALRM"} {
-		if ignored != "HUP INT" && !slices.Contains(built.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"}) {
-			t.Skip("needs gcc: without cgo, Go keeps only SIGHUP and SIGINT ignored")
+	for _, ignored := range []string{"HUP INT", "TSTP", "TTIN TTOU", "TERM", "QUIT PIPE", "USR1 USR2 ALRM"} {
+		if ignored == "TERM" && !slices.Contains(built.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"}) {
+			t.Skip("needs gcc: without cgo, only SIGHUP, SIGINT and the signals of job control stay ignored")
 		}
 		cmd := exec.Command(sh, "-c",
 			"trap '' "+ignored+`; grep SigIgn /proc/self/status; exec "$0" lock /wrapped/ignored -- grep SigIgn /proc/self/status`,

@@ -97,7 +97,7 @@ func guard(arguments []string) int {
 	signal.Notify(g.signals, ForwardedSignals()...)
 	// The guard is never suspended with its terminal's job, or it could not kill the command at the deadline.
 	for _, s := range suspending {
-		if !signal.Ignored(s) {
+		if !ignored(s.(syscall.Signal)) {
 			signal.Notify(make(chan os.Signal, 1), s)
 		}
 	}

@@ -26,6 +26,14 @@ func getsid() (int, error) {
 	return int(id), failure("getsid", errno)
 }
 
+// ignored asks the kernel whether this process ignores sig. signal.Ignored does not know that of an inherited job-control signal.
+func ignored(sig syscall.Signal) bool {
+	const sigIgn, maskBytes = 1, 8
+	var action [8]uintptr // struct sigaction begins with the handler
+	_, _, errno := syscall.RawSyscall6(syscall.SYS_RT_SIGACTION, uintptr(sig), 0, uintptr(unsafe.Pointer(&action)), maskBytes, 0, 0)
+	return errno == 0 && action[0] == sigIgn
+}
+
 func fcntl(fd, command, argument int) (int, error) {
 	result, _, errno := syscall.RawSyscall(syscall.SYS_FCNTL, uintptr(fd), uintptr(command), uintptr(argument))
 	return int(result), failure("fcntl", errno)
