@@ -43,6 +43,7 @@ func TestCommandLine(t *testing.T) {
 		{"says what it waits for", saysWhatItWaitsFor},
 		{"waits for no lock of its own", waitsForNoLockOfItsOwn},
 		{"daemons run under no lock", daemonsRunUnderNoLock},
+		{"daemons end with an election", killsDaemons},
 		{"runs at once under its lock", runsAtOnceUnderItsLock},
 		{"latest deployment", latestDeployment},
 		{"skips only what others run", skipsOnlyWhatOthersRun},

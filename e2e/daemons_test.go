@@ -5,6 +5,8 @@ package e2e
 import (
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -54,6 +56,25 @@ touch done
 	assert.Contains(t, read("said"), "then 0\n")
 }
 
+// A command ends, and leaves a daemon behind. The next holder looks for it.
+func killsDaemons(t *testing.T, c *harness.Cluster) {
+	testenv.Program(t, "setsid")
+	for command, survives := range map[string]bool{
+		"elect": false, "elect --kill-daemons=false": true, "lock": true, "lock --kill-daemons": false,
+	} {
+		args := append(strings.Fields(command), "/cli/server", "--", "sh", "-c", `setsid sh -c 'sleep 600 >&- 2>&- & echo daemon $!'; exit`)
+		server := c.CLI(t, args...)
+		daemon, err := strconv.Atoi(strings.TrimSpace(server.Line(t, "daemon ")))
+		require.NoError(t, err)
+		require.Zero(t, server.Wait(t), server.Output())
+		code, out := c.Run(t, "lock", "/cli/server", "--", "sh", "-c", noneRuns, "sh", strconv.Itoa(daemon))
+		assert.Equal(t, survives, code != 0, "%s: %s", command, out)
+		if code != 0 {
+			require.NoError(t, syscall.Kill(daemon, syscall.SIGKILL))
+		}
+	}
+}
+
 // A script that needs a lock is called by one that holds it already.
 func runsAtOnceUnderItsLock(t *testing.T, c *harness.Cluster) {
 	lockstep := harness.Binary(t, "lockstep")
@@ -66,6 +87,7 @@ func runsAtOnceUnderItsLock(t *testing.T, c *harness.Cluster) {
 		{"below it", []string{"/cli/re"}, []string{"/cli/re/below", "/cli/re"}, 7},
 		{"a weaker mode", []string{"/cli/re"}, []string{"/cli/re", "--shared"}, 7},
 		{"a stronger mode", []string{"/cli/re", "--shared"}, []string{"/cli/re"}, 64},
+		{"killing daemons", []string{"/cli/re"}, []string{"/cli/re", "--kill-daemons"}, 64},
 		{"one of two", []string{"/cli/re"}, []string{"/cli/re", "/cli/other"}, 7},
 		{"none", []string{"/cli/re"}, []string{"/cli/other"}, 7},
 		{"permits", []string{"/cli/re", "--permits", "2/3"}, []string{"/cli/re", "--permits", "2/3"}, 7},

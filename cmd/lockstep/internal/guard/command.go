@@ -23,6 +23,8 @@ type Spec struct {
 	// Grace is how long the command's other processes may take to stop after its first one has ended
 	// because of a request to stop.
 	Grace time.Duration
+	// KillDaemons makes the daemons that the command starts a part of it. It needs Linux, with /proc.
+	KillDaemons bool
 	// Scratch is a directory that is removed if this process is killed, or empty.
 	Scratch string
 }

@@ -4,5 +4,5 @@
 //
 // The command stays in the process group of lockstep's caller, so that the terminal, pipelines and
 // shells treat it as if it ran without lockstep. The guard therefore finds the command's processes by
-// their descent; see [commandOf].
+// their descent; see [tree.membersIn].
 package guard

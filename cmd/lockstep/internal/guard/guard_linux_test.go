@@ -333,3 +333,25 @@ func TestProcessThatWasToldToStopIsNoDaemon(t *testing.T) {
 		})
 	}
 }
+
+func TestKillDaemons(t *testing.T) {
+	testenv.Program(t, "setsid")
+	for name, stop := range map[string]func(*Process){
+		"the first process dies": func(p *Process) { _ = syscall.Kill(p.command.first, syscall.SIGKILL) },
+		"the deadline passes":    func(p *Process) { p.Renew(time.Now()) },
+		"the guard dies":         func(p *Process) { _ = syscall.Kill(p.guard, syscall.SIGKILL) },
+		"lockstep dies":          func(p *Process) { p.requests.Close() },
+		"lockstep asks":          func(p *Process) { p.Signal(syscall.SIGTERM) },
+		"lockstep kills":         (*Process).Kill,
+	} {
+		t.Run(name, func(t *testing.T) {
+			// The daemon's parent has ended when its process ID is printed.
+			p, out := shellWith(t, Spec{KillDaemons: true}, long, `echo $(setsid sh -c 'sleep 60 >&- 2>&- & echo $!'); exec sleep 60`)
+			daemon := child(t, out)
+			require.True(t, runs(daemon))
+			stop(p)
+			end(t, p)
+			gone(t, daemon)
+		})
+	}
+}

@@ -49,6 +49,8 @@ type setup struct {
 	requests, reports int
 	// grace is how long the command's other processes may take to stop after its first one has.
 	grace time.Duration
+	// killDaemons is Spec.KillDaemons.
+	killDaemons bool
 	// scratch is a directory to remove if lockstep is killed, or empty.
 	scratch string
 	// program is the path of this program.
@@ -58,13 +60,14 @@ type setup struct {
 // arguments returns the guard's arguments before those of the command at path.
 func (s setup) arguments(path string) []string {
 	return []string{
-		guardName, strconv.Itoa(s.requests), strconv.Itoa(s.reports), strconv.Itoa(int(s.grace / time.Millisecond)), s.scratch, s.program, path,
+		guardName, strconv.Itoa(s.requests), strconv.Itoa(s.reports), strconv.Itoa(int(s.grace / time.Millisecond)), s.scratch, s.program,
+		strconv.FormatBool(s.killDaemons), path,
 	}
 }
 
 // parse reads the result of arguments, without the guard's name. It returns the rest: the command's path and arguments.
 func (s *setup) parse(arguments []string) (rest []string, err error) {
-	if len(arguments) < 7 {
+	if len(arguments) < 8 {
 		return nil, syscall.EINVAL
 	}
 	var grace int
@@ -77,7 +80,8 @@ func (s *setup) parse(arguments []string) (rest []string, err error) {
 	s.grace = time.Duration(grace) * time.Millisecond
 	s.scratch = arguments[3]
 	s.program = arguments[4]
-	return arguments[5:], nil
+	s.killDaemons, err = strconv.ParseBool(arguments[5])
+	return arguments[6:], err
 }
 
 // guard runs the command. It kills the command at the deadline, when lockstep is gone, and after the
@@ -155,7 +159,7 @@ func (g *supervisor) start(path string, args []string) error {
 	if err != nil {
 		return err
 	}
-	g.command = tree{adopter: os.Getpid(), session: session}
+	g.command = tree{adopter: os.Getpid(), session: session, daemons: g.killDaemons}
 	attr := &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if !hasTable() {
 		g.command.group, attr.Setpgid = true, true

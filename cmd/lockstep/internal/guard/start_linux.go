@@ -54,7 +54,7 @@ func Start(spec Spec, until time.Time) (*Process, error) {
 	theirReports.Close()
 	theirRequests.Close()
 	p.Renew(until) // the guard waits for a deadline before it starts the command
-	if err := p.started(spec.Path); err != nil {
+	if err := p.started(spec); err != nil {
 		p.close()
 		p.reap()
 		return nil, err
@@ -65,7 +65,7 @@ func Start(spec Spec, until time.Time) (*Process, error) {
 
 // begin starts the guard process.
 func (p *Process) begin(spec Spec, theirRequests, theirReports *os.File) error {
-	s := setup{program: self(), grace: spec.Grace, scratch: spec.Scratch}
+	s := setup{program: self(), grace: spec.Grace, scratch: spec.Scratch, killDaemons: spec.KillDaemons}
 	for _, pipe := range []struct {
 		from *os.File
 		to   *int
@@ -91,17 +91,17 @@ func (p *Process) begin(spec Spec, theirRequests, theirReports *os.File) error {
 }
 
 // started waits for the guard's first report.
-func (p *Process) started(path string) error {
+func (p *Process) started(spec Spec) error {
 	first, err := receiveReport(p.reports)
 	switch {
 	case err != nil:
 		return os.NewSyscallError("the guard process ended before it started the command", err)
 	case first.kind == failed:
-		return &os.PathError{Op: "start", Path: path, Err: syscall.Errno(first.value)}
+		return &os.PathError{Op: "start", Path: spec.Path, Err: syscall.Errno(first.value)}
 	case first.kind != started:
 		return errors.New("the guard process sent an unexpected first message, " + strconv.Itoa(int(first.kind)))
 	}
-	p.command = tree{adopter: p.guard, first: int(first.value)}
+	p.command = tree{adopter: p.guard, first: int(first.value), daemons: spec.KillDaemons}
 	p.command.group = !hasTable()
 	p.command.session, err = getsid()
 	return err
@@ -182,7 +182,7 @@ func (p *Process) Running() bool {
 	return !p.over && p.command.running()
 }
 
-// Has reports whether a process belongs to the command. Daemons that the command has started do not. If keep is set, the
+// Has reports whether a process belongs to the command. Its daemons do only with Spec.KillDaemons. If keep is set, the
 // process is killed with the command even if it becomes a daemon later.
 func (p *Process) Has(pid int, keep bool) bool {
 	p.mu.Lock()

@@ -15,14 +15,11 @@ type process struct {
 	zombie bool
 }
 
-// commandOf returns the processes that belong to the command: its first process, all descendants, and
-// those whose parents have ended. Daemons do not belong to it: a daemon is a process that has begun a
-// session of its own and whose parent has ended. The processes in kept always belong to it, with their descendants and the
+// membersIn returns the processes of the table that belong to the command: its first process, all descendants, and
+// those whose parents have ended. A daemon is a process that has begun a session of its own and whose parent has ended. It
+// belongs to the command only if t.daemons is set. The processes in t.kept always do, with their descendants and the
 // sessions that they have begun.
-//
-// adopter is the process to which the kernel gives children whose parent has ended, and session the
-// session in which the command started.
-func commandOf(table []process, adopter, first, session int, kept ...int) []int {
+func (t tree) membersIn(table []process) []int {
 	children := map[int][]process{}
 	for _, p := range table {
 		children[p.parent] = append(children[p.parent], p)
@@ -30,7 +27,7 @@ func commandOf(table []process, adopter, first, session int, kept ...int) []int 
 	var found []int
 	var add func(p process, belongs bool)
 	add = func(p process, belongs bool) {
-		belongs = belongs || slices.Contains(kept, p.pid) || slices.Contains(kept, p.session)
+		belongs = belongs || slices.Contains(t.kept, p.pid) || slices.Contains(t.kept, p.session)
 		if belongs && !p.zombie {
 			found = append(found, p.pid)
 		}
@@ -38,15 +35,19 @@ func commandOf(table []process, adopter, first, session int, kept ...int) []int 
 			add(child, belongs)
 		}
 	}
-	for _, p := range children[adopter] {
-		add(p, p.pid == first || p.session == session)
+	for _, p := range children[t.adopter] {
+		add(p, t.daemons || p.pid == t.first || p.session == t.session)
 	}
 	return found
 }
 
 // tree finds and signals the processes of one command.
 type tree struct {
+	// adopter is the process to which the kernel gives children whose parent has ended. first is the command's first
+	// process, and session the session in which it started.
 	adopter, first, session int
+	// daemons is set if the command's daemons belong to it.
+	daemons bool
 	// group is set if the system has no process table. The command then has a process group of its
 	// own, and only that group is reached.
 	group bool
@@ -73,7 +74,7 @@ func (t tree) members() []int {
 	if err != nil {
 		return []int{t.first}
 	}
-	return commandOf(table, t.adopter, t.first, t.session, t.kept...)
+	return t.membersIn(table)
 }
 
 // running reports whether the command's first process has not ended yet.

@@ -24,7 +24,10 @@ wait. When the leader's CMD ends or the leader is lost, the next machine runs it
 CMD is stopped before another machine can become the leader, as with "lockstep lock", and gets
 the same environment and exit codes. 76 means that this machine was the leader and lost the
 leadership. The leader holds the lock /elections/NAME, or NAME itself if it begins with a
-slash. While there is a leader, the value of that lock names it.`,
+slash. While there is a leader, the value of that lock names it.
+
+On Linux, the daemons that CMD starts end with it, unless you set --kill-daemons=false. CMD must
+stay in the foreground: run "postgres", and not "pg_ctl start".`,
 		Example: `  lockstep elect scheduler -- ./scheduler --listen :8080
   lockstep elect scheduler --as "$(hostname):8080" -- ./scheduler --listen :8080
   lockstep get /elections/scheduler     # prints the leader
@@ -67,5 +70,6 @@ slash. While there is a leader, the value of that lock names it.`,
 	flags.DurationVar(&f.ttl, "ttl", defaultTTL, "session TTL: the leader is replaced after this long without a heartbeat")
 	flags.DurationVar(&f.yield, "yield", defaultYield, "how long CMD may take to stop after the leadership is revoked")
 	flags.DurationVar(&f.delay, "delay", 0, "after a leader was lost, wait this long before the next one, so that its last writes can settle")
+	flags.BoolVar(&f.killDaemons, "kill-daemons", true, killDaemonsUsage)
 	return cmd
 }

@@ -36,6 +36,8 @@ const (
 	graceDivisor = 10
 )
 
+const killDaemonsUsage = "also stop the daemons that CMD starts, such as the workers of a crashed server (Linux only)"
+
 type lockFlags struct {
 	shared, try bool
 	// skip: exit silently with 0 if others hold the lock.
@@ -53,6 +55,7 @@ type lockFlags struct {
 	priority        uint32
 	delay, yield    time.Duration
 	persistent      bool
+	killDaemons     bool
 	// minHold is how long the lock is held at least, even if CMD ends earlier.
 	minHold          time.Duration
 	waitSet, holdSet bool
@@ -92,7 +95,8 @@ that a process runs under a lock, because a daemon that CMD starts keeps them fo
 --reentrant, CMD runs at once if this process belongs to a command that holds the lock. If it does
 not, or if that command lacks some of the locks, lockstep waits for those. Either way, the
 variables describe the locks that you named. lockstep refuses to use the lock of an outer command
-with --hold, --min-hold, --delay or --persistent, or if LOCKSTEP_PERMIT would be wrong.
+with --hold, --min-hold, --delay, --persistent or --kill-daemons, or if LOCKSTEP_PERMIT would be
+wrong.
 
 CMD runs as if lockstep were not there: in the same process group, on the same terminal, with
 the same open files. Ctrl-C reaches it directly; a signal that only lockstep receives is passed
@@ -106,7 +110,7 @@ lockstep is killed. After "lockstep release PATH --force", CMD gets SIGTERM, and
 root if you are not root: write "sudo lockstep lock", and not "sudo" in CMD. It does not apply to
 processes that CMD starts elsewhere, as with ssh, docker run and kubectl exec: run lockstep there.
 Processes that are left when CMD ends are killed before the lock is released; after a request to
-stop they have up to --yield to finish.
+stop they have up to --yield to finish. With --kill-daemons, all this applies to daemons, too.
 
 Exit codes: CMD's own; if a signal ended CMD, lockstep dies of the same signal; 75 not
 acquired, 69 service unavailable, 77 not permitted, 64 wrong usage, 127 CMD not found, 126 CMD
@@ -163,6 +167,7 @@ lockstep takes no lock for a CMD that it cannot run.`,
 	flags.DurationVar(&f.delay, "delay", 0, "lock delay: if the lock is lost, keep it closed this long so that CMD's last writes can settle")
 	flags.DurationVar(&f.yield, "yield", defaultYield, "how long CMD may take to stop after the lock is revoked")
 	flags.BoolVar(&f.persistent, "persistent", false, "if CMD fails, keep the path locked until \"lockstep release\" clears it")
+	flags.BoolVar(&f.killDaemons, "kill-daemons", false, killDaemonsUsage)
 	return cmd
 }
 
@@ -266,7 +271,7 @@ func runLocked(
 	if err := j.take(ctx, locks); err != nil {
 		return conflictExit(out, err, f)
 	}
-	return j.run(ctx, holding.Command{Path: executable, Args: command}, requested, borrowed)
+	return j.run(ctx, holding.Command{Path: executable, Args: command, KillDaemons: f.killDaemons}, requested, borrowed)
 }
 
 // holdMinimum keeps the locks for the rest of --min-hold after the command has ended. It returns early if a lock is

@@ -66,9 +66,9 @@ func queryOuter(ctx context.Context, q socket.Request) (socket.Response, error) 
 // checkBorrow returns an error if a lock of an outer command cannot provide what the flags request.
 func (f lockFlags) checkBorrow(held socket.HeldLock, wanted client.LockRequest) error {
 	switch {
-	case f.holdSet || f.persistent || f.minHold > 0 || f.delay > 0:
+	case f.holdSet || f.persistent || f.minHold > 0 || f.delay > 0 || f.killDaemons:
 		return cli.Usagef("lockstep lock: an outer command holds %s, and decides how it ends: "+
-			"give --hold, --min-hold, --delay and --persistent to that command", held.Path)
+			"give --hold, --min-hold, --delay, --persistent and --kill-daemons to that command", held.Path)
 	case hasNumbers(wanted) && (held.Permits != wanted.Permits || held.Numbers == ""):
 		return cli.Usagef("lockstep lock: an outer command holds %s, but not with exactly the numbered permits that this one asks for: "+
 			"LOCKSTEP_PERMIT would be wrong; let both ask for the same permits, or pass a number on yourself", held.Path)
