@@ -336,7 +336,8 @@ func TestDemotedNodeIsNeededOnceMore(t *testing.T) {
 // A node may win an election just after another leader has committed that the node has no vote. Raft then sees no
 // change for which the node would step down.
 func TestLeaderWithoutVoteHandsOver(t *testing.T) {
-	inCluster(t, nodestest.Config{Nodes: 4}, func(t *testing.T, c *nodestest.Cluster) {
+	// Without latency, the node could win and hand over between two polls.
+	inCluster(t, nodestest.Config{Nodes: 4, Latency: 5 * time.Millisecond}, func(t *testing.T, c *nodestest.Cluster) {
 		leader, replica := c.Leader(), c.Followers()[0]
 		require.NoError(t, c.Node(leader).Demote(t.Context(), replica))
 		settle(c, 2*time.Second)
