@@ -56,6 +56,21 @@ func TestFullDiskHaltsTheNode(t *testing.T) {
 	pair()
 }
 
+// An idle node survives a full disk, because its log has allocated a segment in advance.
+func TestStatusWarnsOfAFullDisk(t *testing.T) {
+	var small string
+	c := harness.StartCluster(t, harness.Options{
+		Nodes: 1,
+		Serve: []string{"--disk-segment-size", "64KiB", "--disk-min-free", "256KiB"},
+		Before: func(c *harness.Cluster) {
+			small = smallDisk(t, c.Nodes[0], filepath.Join(c.Data, "n1", "data"))
+		},
+	})
+	fill(t, small)
+	_, out := c.Run(t, "status")
+	assert.Contains(t, out, "the disk of n1 is full")
+}
+
 // fill uses up all free space of a disk.
 func fill(t *testing.T, dir string) (file string) {
 	t.Helper()

@@ -43,7 +43,7 @@ type Deps struct {
 	// Certificates, if not nil, returns the certificates that the network uses. The node only reports them.
 	Certificates func() *lockstepv1.Certificates
 	// DiskFree, if not nil, returns the free space on the node's disk, in bytes. The node only reports it.
-	DiskFree func() uint64
+	DiskFree func() (uint64, error)
 	// Observer, if not nil, receives what this node does as leader, for metrics.
 	Observer Observer
 	// Audit, if not nil, is the node's audit log. The node does not close it.

@@ -118,7 +118,6 @@ func status(in *lockstepv1.Status) (out Status) {
 	out.Clients = in.GetClients()
 	out.Requests = in.GetRequests()
 	out.Certificates = certificates(in.GetCertificates())
-	out.DiskFree = in.GetDiskFree()
 	out.AuditLost = in.GetAuditLost()
 	if list := in.GetDistances(); len(list) > 0 {
 		out.Distances = make([]Distance, len(list))
@@ -127,6 +126,7 @@ func status(in *lockstepv1.Status) (out Status) {
 		}
 	}
 	out.HeartbeatTimeout = time.Duration(in.GetHeartbeatTimeoutNs())
+	finishStatus(&out, in)
 	return out
 }
 

@@ -65,8 +65,8 @@ type Status struct {
 	Requests uint64 `json:"requests,omitempty"`
 	// Certificates describes the node's certificates. It is nil if the node's network has none.
 	Certificates *Certificates `json:"certificates,omitempty"`
-	// DiskFree is the number of bytes that can still be written to the disk of the node's data. 0: unknown.
-	DiskFree uint64 `json:"disk_free_bytes,omitempty"`
+	// DiskFree is the number of bytes that can still be written to the disk of the node's data. It is nil if unknown.
+	DiskFree *uint64 `json:"disk_free_bytes,omitempty"`
 	// AuditLost is the number of records that the node's audit log lacks, if it has lost any during the last day.
 	AuditLost uint64 `json:"audit_lost,omitempty"`
 	// Distances says how long the other voters take to answer the node. It waits HeartbeatTimeout without a leader before

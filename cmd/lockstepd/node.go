@@ -99,10 +99,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 		Network: network, Stores: stores, Clocks: clocks, Rand: system.Rand(), Logger: logger, Tracing: recorder,
 		Applied: seen, Observer: measured, Audit: records,
 		Certificates: func() *lockstepv1.Certificates { return certificateReport(identity.Current(), gate) },
-		DiskFree: func() uint64 {
-			bytes, _ := directory.Free() // 0: unknown
-			return bytes
-		},
+		DiskFree:     directory.Free,
 		Halt: func(reason error) {
 			halt(stderr, s.Node, reason, haltCode(reason, free(directory), s.Disk.SegmentSize))
 		},

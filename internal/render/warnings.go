@@ -23,12 +23,8 @@ func (c *Cluster) HealthWarnings() []string {
 		if n.Status == nil {
 			continue
 		}
-		if free := n.Status.DiskFree; free > 0 && free < lowDisk {
-			then := "a node stops when it cannot write, and does not start with less than disk.min-free (%s by default), so free some space"
-			if free < minFree {
-				then = "THE NODE WOULD NOT START AGAIN, unless its disk.min-free is lower than the default of %s; free some space before you stop it"
-			}
-			all = append(all, fmt.Sprintf("the disk of %s is nearly full: %s are free; "+then, n.Node, Size(int64(free)), Size(minFree)))
+		if free := n.Status.DiskFree; free != nil && *free < lowDisk {
+			all = append(all, diskWarning(n.Node, *free))
 		}
 		if c.Quorum && n.Status.Role == "candidate" && n.Problem == "" {
 			all = append(all, fmt.Sprintf("%s is running, but gets no heartbeats from the leader %s; if this persists, %s",
@@ -71,4 +67,17 @@ func (c *Cluster) tooFar() string {
 	return fmt.Sprintf("%s are too far apart for their timeouts: a round trip takes %s, and raft.heartbeat-timeout is %s; "+
 		"set raft.heartbeat-timeout and raft.election-timeout to %s on all nodes, and restart one after the other",
 		pair, span(trip), span(timeout), need)
+}
+
+// diskWarning returns the warning for a node whose disk has less than lowDisk bytes free.
+func diskWarning(node string, free uint64) string {
+	state := fmt.Sprintf("nearly full: %s are free", Size(int64(free)))
+	if free == 0 {
+		state = "full"
+	}
+	then := "a node stops when it cannot write, and does not start with less than disk.min-free (%s by default), so free some space"
+	if free < minFree {
+		then = "THE NODE WOULD NOT START AGAIN, unless its disk.min-free is lower than the default of %s; free some space before you stop it"
+	}
+	return fmt.Sprintf("the disk of %s is %s; "+then, node, state, Size(minFree))
 }

@@ -14,7 +14,7 @@ import (
 
 func TestStatusWarnsInTime(t *testing.T) {
 	node := func(name string, change func(*admin.Status)) Node {
-		s := &admin.Status{Node: name, HeartbeatTimeout: 750 * time.Millisecond, DiskFree: 5e9, Distances: []admin.Distance{
+		s := &admin.Status{Node: name, HeartbeatTimeout: 750 * time.Millisecond, DiskFree: new(uint64(5e9)), Distances: []admin.Distance{
 			{Node: "n9", RoundTrip: 300 * time.Millisecond},
 		}}
 		change(s)
@@ -26,11 +26,12 @@ func TestStatusWarnsInTime(t *testing.T) {
 		change func(*admin.Status)
 		want   string
 	}{
-		"disk": {func(s *admin.Status) { s.DiskFree = 4e8 }, "the disk of n2 is nearly full"},
+		"disk": {func(s *admin.Status) { *s.DiskFree = 4e8 }, "the disk of n2 is nearly full"},
 		"disk at the limit": {
-			func(s *admin.Status) { s.DiskFree = limit }, "does not start with less than disk.min-free (256.0 MiB by default)",
+			func(s *admin.Status) { *s.DiskFree = limit }, "does not start with less than disk.min-free (256.0 MiB by default)",
 		},
-		"disk below it": {func(s *admin.Status) { s.DiskFree = limit - 1 }, "THE NODE WOULD NOT START AGAIN"},
+		"disk below it": {func(s *admin.Status) { *s.DiskFree = limit - 1 }, "THE NODE WOULD NOT START AGAIN"},
+		"full disk":     {func(s *admin.Status) { *s.DiskFree = 0 }, "the disk of n2 is full; THE NODE"},
 		"audit":         {func(s *admin.Status) { s.AuditLost = 3 }, "the audit log of n2 lacks 3 records"},
 		"far": {
 			func(s *admin.Status) { s.Distances[0].RoundTrip = 800 * time.Millisecond },
@@ -39,7 +40,7 @@ func TestStatusWarnsInTime(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			healthy := Cluster{Nodes: []Node{fine, {Node: "n3"}}}
+			healthy := Cluster{Nodes: []Node{fine, node("n2", func(s *admin.Status) { s.DiskFree = nil }), {Node: "n3"}}}
 			assert.Empty(t, healthy.HealthWarnings())
 			ill := Cluster{Nodes: []Node{fine, node("n2", c.change), {Node: "n3"}}}
 			if all := ill.HealthWarnings(); assert.Len(t, all, 1) {

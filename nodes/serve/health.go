@@ -99,7 +99,9 @@ func (h *health) note(node string, took time.Duration) {
 // describeHealth adds the free disk space, lost audit records and round-trip times to a status.
 func (s *Server) describeHealth(st *lockstepv1.Status) {
 	if s.diskFree != nil {
-		st.DiskFree = s.diskFree()
+		if free, err := s.diskFree(); err == nil {
+			st.DiskFree = &free
+		}
 	}
 	st.HeartbeatTimeoutNs = int64(s.heartbeatTimeout)
 	lost, now := s.AuditLost(), s.clocks.Mono.Now()

@@ -88,7 +88,7 @@ type Deps struct {
 	// Certificates, if not nil, returns the certificates that this node uses.
 	Certificates func() *lockstepv1.Certificates
 	// DiskFree, if not nil, returns the free disk space in bytes. HeartbeatTimeout is Raft's heartbeat timeout. The status reports both.
-	DiskFree         func() uint64
+	DiskFree         func() (uint64, error)
 	HeartbeatTimeout time.Duration
 	// Audit is this node's audit log, or nil if it keeps none.
 	Audit audit.Log
@@ -126,7 +126,7 @@ type Server struct {
 	certificates func() *lockstepv1.Certificates
 	counted      bool
 	// diskFree may be nil.
-	diskFree         func() uint64
+	diskFree         func() (uint64, error)
 	heartbeatTimeout time.Duration
 	health           health
 

@@ -27,7 +27,7 @@ func status(q *request) {
 		st.Digest, st.DigestIndex = "", 0
 		st.Clients, st.Requests = 0, 0
 		st.Backups = nil
-		st.DiskFree, st.AuditLost = 0, 0
+		st.DiskFree, st.AuditLost = nil, 0
 		st.CountsHidden = true
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Status{Status: st}})

@@ -8978,8 +8978,8 @@ type Status struct {
 	Requests uint64 `protobuf:"varint,106,opt,name=requests,proto3" json:"requests,omitempty"`
 	// Not set if the node's network has no certificates.
 	Certificates *Certificates `protobuf:"bytes,100,opt,name=certificates,proto3" json:"certificates,omitempty"`
-	// The bytes that can still be written to the disk of the node's data. 0: unknown.
-	DiskFree uint64 `protobuf:"varint,107,opt,name=disk_free,json=diskFree,proto3" json:"disk_free,omitempty"`
+	// The bytes that can still be written to the disk of the node's data. Not set if unknown.
+	DiskFree *uint64 `protobuf:"varint,107,opt,name=disk_free,json=diskFree,proto3,oneof" json:"disk_free,omitempty"`
 	// The number of records that the node's audit log lacks, if it has lost any recently.
 	AuditLost uint64 `protobuf:"varint,108,opt,name=audit_lost,json=auditLost,proto3" json:"audit_lost,omitempty"`
 	// How long the other voters take to answer this node, as far as it knows.
@@ -9235,8 +9235,8 @@ func (x *Status) GetCertificates() *Certificates {
 }
 
 func (x *Status) GetDiskFree() uint64 {
-	if x != nil {
-		return x.DiskFree
+	if x != nil && x.DiskFree != nil {
+		return *x.DiskFree
 	}
 	return 0
 }
@@ -12040,7 +12040,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x12\x12\n" +
 	"\x04lost\x18\x06 \x01(\x04R\x04lost\x12\x19\n" +
 	"\bsince_ns\x18\a \x01(\x03R\asinceNs\"\v\n" +
-	"\tGetStatus\"\x96\t\n" +
+	"\tGetStatus\"\xa9\t\n" +
 	"\x06Status\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -12074,15 +12074,17 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\abackups\x18P \x01(\v2\x1d.lockstep.v1.ScheduledBackupsR\abackups\x12\x18\n" +
 	"\aclients\x18i \x01(\x04R\aclients\x12\x1a\n" +
 	"\brequests\x18j \x01(\x04R\brequests\x12=\n" +
-	"\fcertificates\x18d \x01(\v2\x19.lockstep.v1.CertificatesR\fcertificates\x12\x1b\n" +
-	"\tdisk_free\x18k \x01(\x04R\bdiskFree\x12\x1d\n" +
+	"\fcertificates\x18d \x01(\v2\x19.lockstep.v1.CertificatesR\fcertificates\x12 \n" +
+	"\tdisk_free\x18k \x01(\x04H\x00R\bdiskFree\x88\x01\x01\x12\x1d\n" +
 	"\n" +
 	"audit_lost\x18l \x01(\x04R\tauditLost\x123\n" +
 	"\tdistances\x18m \x03(\v2\x15.lockstep.v1.DistanceR\tdistances\x120\n" +
 	"\x14heartbeat_timeout_ns\x18n \x01(\x03R\x12heartbeatTimeoutNs\x12 \n" +
 	"\flog_clock_ns\x18o \x01(\x03R\n" +
 	"logClockNs\x12\x16\n" +
-	"\x06leases\x18p \x01(\x04R\x06leases\"B\n" +
+	"\x06leases\x18p \x01(\x04R\x06leasesB\f\n" +
+	"\n" +
+	"_disk_free\"B\n" +
 	"\bDistance\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\"\n" +
 	"\rround_trip_ns\x18\x02 \x01(\x03R\vroundTripNs\"\xb3\x01\n" +
@@ -12824,6 +12826,7 @@ func file_lockstep_v1_client_proto_init() {
 	}
 	file_lockstep_v1_client_proto_msgTypes[60].OneofWrappers = []any{}
 	file_lockstep_v1_client_proto_msgTypes[69].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[99].OneofWrappers = []any{}
 	file_lockstep_v1_client_proto_msgTypes[105].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
