@@ -35,6 +35,7 @@ const terms = (c) => ({ hold: c.hold_ns ?? 0, delay: c.delay_ns ?? 0, stays: c.p
 // seen returns the grant that a change describes.
 const seen = (c) => ({ ...who(c), token: Number(c.token), floor: Number(c.floor ?? 0), until: c.until_ns ?? 0, count: c.count });
 
+const indexOf = (position) => Number(`${position}`.split('.')[0]);
 const place = (position) => Number(`${position}`.split('.')[1]);
 
 // request identifies a request. Retries have the same name.
@@ -56,13 +57,18 @@ function asked(entry, leases, now) {
       const step = leases.answer(command, result, now);
       if (step) answers.push({ ...step, at: place(result.position) });
     }
+    if (command.kind === 'acquire-lease' && result.kind === 'refused' && indexOf(result.position) === entry.index) {
+      // A refusal does not name the lease. If the lease has waited, its wait is the one that no earlier command explains.
+      const wait = entry.changes?.find((c) => c.kind === 'queued' && !answered.has(request(c)) && !leases.requestOf(c.session));
+      if (wait && place(wait.position) < place(result.position)) answered.set(request(wait), command);
+    }
     if (['extend', 'extend-lease'].includes(command.kind) && !answered.has(`${result.position}`)) answered.set(`${result.position}`, command);
     if (command.kind !== 'acquire' && command.kind !== 'convert') return;
     answered.set(request(command), command);
     // The answer to a command that changes nothing has the position of the change before it.
     if (command.and && result.kind === 'granted') for (const g of [result.grant, ...result.and]) answered.set(`${g.since}`, command);
     else if (result.kind !== 'refused') answered.set(`${result.position}`, answered.get(`${result.position}`) ?? command);
-    else if (Number(`${result.position}`.split('.')[0]) < entry.index) return; // a retry gets the earlier answer
+    else if (indexOf(result.position) < entry.index) return; // a retry gets the earlier answer
     else if (inTheWay.has(result.reason)) answers.push({ ...refusalOf(command), at: place(result.position) });
     else of(refusals, result.reason, 'the refusal');
   });

@@ -58,6 +58,14 @@ const refused = {
       { ...reader, kind: 'wait-ended', sequence: 1, mode: 'exclusive', token: 1, waiter: 1, reason: 'deadlock', position: '2.2' },
     ],
   })], 14, /TOO LITTLE/],
+  'a lease that waits, and is at once refused for a deadlock': [[header, entry({
+    commands: [{ kind: 'acquire-lease', path: '/a', mode: 'exclusive', and: [{ path: '/b', mode: 'exclusive' }], wait_ns: -1 }],
+    results: [{ kind: 'refused', position: '1.2', reason: 'deadlock' }],
+    changes: [
+      { ...lock, kind: 'queued', sequence: 1, waiter: 1, position: '1.1' },
+      { ...lock, kind: 'wait-ended', sequence: 1, waiter: 1, reason: 'deadlock', position: '1.2' },
+    ],
+  })], 14, /TOO LITTLE/],
   'an entry without a time, behind one that concerns another lock': [[header, entry({
     commands: [{ ...lock, path: '/b', kind: 'acquire' }],
     results: [{ kind: 'granted', position: '1.1' }],
