@@ -257,19 +257,16 @@ func TestOpenReadsItsConfigurationAgain(t *testing.T) {
 	require.NoError(t, c.Close())
 }
 
-// Each client has its own connection. The caller limits the concurrent handshakes, which compete for the CPU.
+// Each client has its own connection. Their handshakes compete for the CPU, and must not keep each other from finishing.
 func TestOpenManyAtOnce(t *testing.T) {
 	isolated(t)
 	dir := node(t)
-	const clients, atOnce = 500, 32
+	const clients = 500
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // much more than a busy machine needs
 	defer cancel()
 	failed := make(chan error, clients)
-	slots := make(chan struct{}, atOnce)
 	for range clients {
-		slots <- struct{}{}
 		go func() {
-			defer func() { <-slots }()
 			c, err := client.Open(ctx, client.WithDataDir(dir), client.WithRequestTimeout(0))
 			if err == nil {
 				t.Cleanup(func() { c.Close() })
