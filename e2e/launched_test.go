@@ -110,6 +110,11 @@ left=$("$0" lock /launched/left -- sh -c "sleep 600 >/dev/null & echo \$!")
 for i in 1 2 3 4 5 6 7 8 9 10; do kill -0 $left 2>/dev/null || exit 0; sleep 0.1; done # process 1 may have to reap it
 exit 2' "$0"`, "PATH="+os.Getenv("PATH"))
 			assert.Zero(t, code, "the process that was left behind still runs: %s", out)
+
+			for command, want := range map[string]int{"lock --kill-daemons": 64, "elect --kill-daemons": 64, "elect": 0} {
+				code, out := launch(t, c, inside+`"$0" `+command+" /launched/left -- true", "PATH="+os.Getenv("PATH"))
+				assert.Equal(t, want, code, "%s: %s", command, out)
+			}
 		})
 	}
 }

@@ -17,6 +17,9 @@ func hasTable() bool {
 	return err == nil && self == strconv.Itoa(os.Getpid()) // otherwise its process IDs are not those of this process's namespace
 }
 
+// CanKillDaemons reports whether Spec.KillDaemons works here.
+func CanKillDaemons() bool { return hasTable() }
+
 // processTable reads /proc.
 func processTable() ([]process, error) {
 	if !hasTable() {

@@ -8,6 +8,9 @@ import (
 	"strings"
 )
 
+// CanKillDaemons reports whether Spec.KillDaemons works here. Only on Linux does a guard adopt daemons.
+func CanKillDaemons() bool { return false }
+
 // processTable asks ps(1), which every Unix has. It leaves out sessions, which ps prints in different
 // ways: a daemon has another parent anyway.
 func processTable() ([]process, error) {

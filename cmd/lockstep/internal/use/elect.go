@@ -7,6 +7,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/guard"
 )
 
 // electionPrefix is the path prefix of elections whose name does not begin with a slash.
@@ -26,8 +27,8 @@ the same environment and exit codes. 76 means that this machine was the leader a
 leadership. The leader holds the lock /elections/NAME, or NAME itself if it begins with a
 slash. While there is a leader, the value of that lock names it.
 
-On Linux, the daemons that CMD starts end with it, unless you set --kill-daemons=false. CMD must
-stay in the foreground: run "postgres", and not "pg_ctl start".`,
+On Linux with /proc, the daemons that CMD starts end with it, unless you set --kill-daemons=false.
+CMD must stay in the foreground: run "postgres", and not "pg_ctl start".`,
 		Example: `  lockstep elect scheduler -- ./scheduler --listen :8080
   lockstep elect scheduler --as "$(hostname):8080" -- ./scheduler --listen :8080
   lockstep get /elections/scheduler     # prints the leader
@@ -70,6 +71,6 @@ stay in the foreground: run "postgres", and not "pg_ctl start".`,
 	flags.DurationVar(&f.ttl, "ttl", defaultTTL, "session TTL: the leader is replaced after this long without a heartbeat")
 	flags.DurationVar(&f.yield, "yield", defaultYield, "how long CMD may take to stop after the leadership is revoked")
 	flags.DurationVar(&f.delay, "delay", 0, "after a leader was lost, wait this long before the next one, so that its last writes can settle")
-	flags.BoolVar(&f.killDaemons, "kill-daemons", true, killDaemonsUsage)
+	flags.BoolVar(&f.killDaemons, "kill-daemons", guard.CanKillDaemons(), killDaemonsUsage)
 	return cmd
 }

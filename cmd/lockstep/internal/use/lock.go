@@ -16,6 +16,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/guard"
 	"lockstep/cmd/lockstep/internal/holding"
 	"lockstep/cmd/lockstep/internal/socket"
 )
@@ -212,6 +213,8 @@ func (f lockFlags) check() error {
 		return cli.Usagef("lockstep lock: --yield %v is not positive: want a time such as 5s", f.yield)
 	case f.delay < 0:
 		return cli.Usagef("lockstep lock: --delay %v is negative: want a time such as 10s", f.delay)
+	case f.killDaemons && !guard.CanKillDaemons():
+		return cli.Usagef("lockstep: --kill-daemons needs Linux, with the /proc of this PID namespace: mount it, or omit the flag")
 	case f.conflictCode < 0 || f.conflictCode > 255:
 		return cli.Usagef("lockstep lock: --conflict-exit-code %d: want 0 to 255", f.conflictCode)
 	}
