@@ -217,6 +217,7 @@ var forbidden = []struct{ folder, except, imported, why string }{
 }
 
 func TestPackagesImportWhatTheRulesAllow(t *testing.T) {
+	chdirToRoot(t)
 	seen := map[string]int{}
 	forEachImport(t, func(file, imported string) {
 		folder := path.Dir(file)

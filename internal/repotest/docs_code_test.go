@@ -35,6 +35,7 @@ var (
 // The Go code in the documentation compiles: programs, pieces of code, and the
 // calls, errors and methods that the text mentions.
 func TestDocumentedCodeCompiles(t *testing.T) {
+	chdirToRoot(t)
 	var sources []string
 	named := clientTypes(t)
 	forEachPage(t, func(page, text string) {
@@ -51,6 +52,7 @@ func TestDocumentedCodeCompiles(t *testing.T) {
 
 // Each of these mistakes is found, and where it is.
 func TestWrongDocumentedCodeIsFound(t *testing.T) {
+	chdirToRoot(t)
 	named := clientTypes(t)
 	for name, c := range map[string]struct{ text, problem string }{
 		"program": {

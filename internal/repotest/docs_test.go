@@ -26,6 +26,7 @@ var (
 // What the documentation points at is there: every file, and every test by its
 // name.
 func TestDocumentationPointsAtWhatExists(t *testing.T) {
+	chdirToRoot(t)
 	links, tests := 0, 0
 	forEachPage(t, func(page, text string) {
 		for _, m := range link.FindAllStringSubmatch(text, -1) {
@@ -49,6 +50,7 @@ func TestDocumentationPointsAtWhatExists(t *testing.T) {
 
 // Links to sections name them as GitHub does.
 func TestDocumentationPointsAtSectionsThatExist(t *testing.T) {
+	chdirToRoot(t)
 	sections := make(map[string]bool)
 	forEachPage(t, func(page, text string) {
 		for _, m := range heading.FindAllStringSubmatch(anyCode.ReplaceAllString(text, ""), -1) {
@@ -71,6 +73,7 @@ func TestDocumentationPointsAtSectionsThatExist(t *testing.T) {
 
 // Each "package `x`" is a package of this project, by its name or its import path.
 func TestDocumentationNamesPackagesThatExist(t *testing.T) {
+	chdirToRoot(t)
 	var packages []string
 	forEachImport(t, func(file, _ string) { packages = append(packages, path.Join("/lockstep", path.Dir(file))) })
 	packages = slices.Compact(packages)

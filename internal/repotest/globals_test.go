@@ -18,6 +18,7 @@ import (
 // Two clients in one process must not affect each other. So the packages that make up a client have no
 // variables other than errors and lookup tables.
 func TestNoClientStateInPackageVariables(t *testing.T) {
+	chdirToRoot(t)
 	roots := []string{
 		"client", "transport", "internal/clientfile", "internal/configfile", "internal/locate", "internal/point", "internal/traffic",
 	}

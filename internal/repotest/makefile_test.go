@@ -14,6 +14,7 @@ import (
 
 // The checks that the Makefile makes itself can fail.
 func TestChecksOfTheMakefileFail(t *testing.T) {
+	chdirToRoot(t)
 	if testing.Short() {
 		t.Skip("not with -short: runs other tests")
 	}
@@ -40,6 +41,7 @@ func TestChecksOfTheMakefileFail(t *testing.T) {
 
 // The gate fails for each way in which tests can end badly, and says why.
 func TestReportsOfTests(t *testing.T) {
+	chdirToRoot(t)
 	if testing.Short() {
 		t.Skip("not with -short: runs other tests")
 	}
@@ -70,6 +72,7 @@ func TestReportsOfTests(t *testing.T) {
 
 // The table in docs/testing.md names each part of the gate and of the nightly run.
 func TestPartsOfTheGateAreDocumented(t *testing.T) {
+	chdirToRoot(t)
 	makefile, err := os.ReadFile("Makefile")
 	require.NoError(t, err)
 	page, err := os.ReadFile("docs/testing.md")
@@ -88,6 +91,7 @@ func TestPartsOfTheGateAreDocumented(t *testing.T) {
 // A hunt goes on in the guest if the native program does not build. Here nothing builds, and echo
 // takes the simulator's place.
 func TestHuntGoesOnWithoutTheNativeProgram(t *testing.T) {
+	chdirToRoot(t)
 	out, err := exec.CommandContext(t.Context(), "make", "hunt", "-o", "build", "-o", "guest",
 		"TIME=3m", "GO=false", "SIM=echo", "BIN="+t.TempDir(), "FUZZED_PACKAGES=./docs/").CombinedOutput()
 	require.NoError(t, err, "%s", out)

@@ -14,6 +14,7 @@ import (
 // TestClientWorksInAnotherModule follows "Add the module" and "The first lock" of
 // docs/client.md in an empty folder. README.md has the same commands. The program needs few other modules.
 func TestClientWorksInAnotherModule(t *testing.T) {
+	chdirToRoot(t)
 	if testing.Short() {
 		t.Skip("not with -short: builds a program")
 	}

@@ -11,6 +11,7 @@ import (
 
 // Parking and worker pools are harder to follow than goroutines that block, so they stay where they are.
 func TestParkingGetsNoFurtherUsers(t *testing.T) {
+	chdirToRoot(t)
 	users := []string{"nodes/peers", "nodes/group/raftwire/logstore.go", "transport/tcp/park.go", "transport/transporttest", "sim"}
 	use := regexp.MustCompile(`\btransport\.(WorkerPool|Parker)\b|\.Park\(|\.Writers\.Go\(`)
 	forEachImport(t, func(file, imported string) {

@@ -15,6 +15,7 @@ import (
 
 // The header of an if or switch may declare variables. It must not change one, because readers take it for a condition.
 func TestHeadersChangeNoVariable(t *testing.T) {
+	chdirToRoot(t)
 	forEachGoFile(t, func(fset *token.FileSet, file *ast.File) {
 		for _, pos := range assignmentsInHeaders(file) {
 			t.Errorf("%s: move this assignment to a line of its own", fset.Position(pos))

@@ -53,6 +53,7 @@ var keeps = map[string]string{
 }
 
 func TestWordsAreTheFieldsOwn(t *testing.T) {
+	chdirToRoot(t)
 	var patterns []*regexp.Regexp
 	var beginnings [][]byte // what a file must contain, in lower case, to be worth a search
 	for _, r := range replaced {
@@ -106,6 +107,7 @@ func TestWordsAreTheFieldsOwn(t *testing.T) {
 }
 
 func TestNamesAreTheFieldsOwn(t *testing.T) {
+	chdirToRoot(t)
 	names := 0
 	check := func(fset *token.FileSet, id *ast.Ident) {
 		names++
