@@ -93,12 +93,12 @@ func TestBatchFormatIsPinned(t *testing.T) {
 			Request: Request{Session: 1, Incarnation: 1, Sequence: 2, AckedThrough: 1}, Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever,
 		},
 	}})
-	assert.Equal(t, "\x03\xe8\x07\x02\x02\x02\x0a\x01\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
+	assert.Equal(t, "\x04\xe8\x07\x02\x02\x02\x0a\x01\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
 }
 
 func TestCommandFormatsArePinned(t *testing.T) {
 	want := []string{
-		"0103026e31",
+		"0103026e3100",
 		"0203",
 		"0301020000000000000000000000000000000000000000000000000000000000098090dfc04a80a0d9e61d017002c3bc00",
 		"0303000000000000000000000000000000000000000000000000000000000000008080f89492a5278080c58bc6d10101700002070180808080802009",
@@ -150,18 +150,18 @@ func TestDecodeBatchRefusesDamage(t *testing.T) {
 		want error
 	}{
 		{"nothing", "", ErrCorrupt},
-		{"newer version", "\x04\x00\x00", ErrVersion},
+		{"newer version", "\x05\x00\x00", ErrVersion},
 		{"obsolete version", "\x02\x00\x01\x02\x01", ErrObsolete},
-		{"newer command", "\x03\x00\x01\x63\x00", ErrVersion},
-		{"bytes after the end", "\x03\x00\x00\x00", ErrCorrupt},
-		{"long form of a number", "\x03\x80\x00\x00", ErrCorrupt},
-		{"overflowing number", "\x03" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
-		{"time beyond the end of time", "\x03\x81\x80\x80\x80\x80\x80\x80\x80\x40\x00", ErrCorrupt},
-		{"more commands than bytes", "\x03\x00\xff\xff\xff\xff\x0f", ErrCorrupt},
-		{"text longer than the bytes", "\x03\x00\x01\x01\x01\xff\xff\xff\x0fn", ErrCorrupt},
-		{"hash cut short", "\x03\x00\x01\x03\x01\x02", ErrCorrupt},
-		{"too many commands", "\x03\x00\x81\x20" + strings.Repeat("\x02\x01", MaxBatchCommands+1), ErrCorrupt},
-		{"incarnation of more than 32 bits", "\x03\x00\x01\x05\x01\x80\x80\x80\x80\x10\x01\x00\x00\x00", ErrCorrupt},
+		{"newer command", "\x04\x00\x01\x63\x00", ErrVersion},
+		{"bytes after the end", "\x04\x00\x00\x00", ErrCorrupt},
+		{"long form of a number", "\x04\x80\x00\x00", ErrCorrupt},
+		{"overflowing number", "\x04" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
+		{"time beyond the end of time", "\x04\x81\x80\x80\x80\x80\x80\x80\x80\x40\x00", ErrCorrupt},
+		{"more commands than bytes", "\x04\x00\xff\xff\xff\xff\x0f", ErrCorrupt},
+		{"text longer than the bytes", "\x04\x00\x01\x01\x01\xff\xff\xff\x0fn", ErrCorrupt},
+		{"hash cut short", "\x04\x00\x01\x03\x01\x02", ErrCorrupt},
+		{"too many commands", "\x04\x00\x81\x20" + strings.Repeat("\x02\x01", MaxBatchCommands+1), ErrCorrupt},
+		{"incarnation of more than 32 bits", "\x04\x00\x01\x05\x01\x80\x80\x80\x80\x10\x01\x00\x00\x00", ErrCorrupt},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := DecodeBatch([]byte(c.data))

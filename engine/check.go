@@ -22,6 +22,9 @@ func Check(cmd Command, _ Limits) *Refused {
 }
 
 func (c *BecomeLeader) check() string {
+	if EpochOf(c.Token) >= MaxEpoch {
+		return "the first token is too high"
+	}
 	return firstOf(checkText("node", c.Node, MaxNodeBytes), checkSome("node", len(c.Node) > 0), checkSome("term", c.Term > 0))
 }
 

@@ -64,6 +64,8 @@ const (
 type BecomeLeader struct {
 	Term uint64
 	Node string
+	// Token counts as issued if the cluster has not issued any yet. So a new cluster begins above the tokens of an earlier one.
+	Token Token
 }
 
 // Tick fires due deadlines and continues pending work.

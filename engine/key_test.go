@@ -152,15 +152,17 @@ func TestFullMemoryRefusesOnlyNewKeys(t *testing.T) {
 	tr.changed(tr.at(ReceiptsKept, keysOf(1, putsBelow("/l", 1)...)))
 }
 
-func TestKeysOfTheOldEpochStayForTheirLastHold(t *testing.T) {
-	e := withKeys()
+func TestKeysOfTheOldEpochStayForTheirLongestHold(t *testing.T) {
+	e := New(DefaultConfig(1))
+	applyAfter(e, time.Second, keyCommands(1)[0])
+	applyAfter(e, 0, keysOf(2, changeOf(e, "/k", KeyHold, time.Hour)))
 	applyAfter(e, 0, keysOf(3, changeOf(e, "/k", KeyHold, time.Minute)))
 	applyAfter(e, 59*time.Second)
 	e = renewed(t, e, 2)
-	results := applyAfter(e, time.Minute-1,
+	results := applyAfter(e, time.Hour-1,
 		keysOf(4, changeOf(e, "/k", KeyHold, time.Minute)), keysOf(5, changeOf(e, "/k", KeyPut, 0)),
 		keysOf(6, changeOf(e, "/k", 0, 0), changeOf(e, "/l", KeyDelete, 0)))
-	assert.Equal(t, `[refused (lease ended) broken refused (lease ended) broken changed ["\x00\xff" token=1 until=2m0s] [free]]`,
+	assert.Equal(t, `[refused (lease ended) broken refused (lease ended) broken changed ["\x00\xff" token=1 until=1h1m0s] [free]]`,
 		fmt.Sprint(results))
 	next := applyAfter(e, 1, keysOf(7, KeyChange{Path: "/k", Action: KeyPut}))[0]
 	assert.Equal(t, FirstToken(2), next.(*Keys).Keys[0].Token)

@@ -8,6 +8,9 @@ func (e *Engine) becomeLeader(c *BecomeLeader) Result {
 	if c.Term != e.term {
 		return e.refuse(ReasonStaleTerm)
 	}
+	if e.lastToken == 0 {
+		e.lastToken = c.Token
+	}
 	e.leadership = Leadership{Node: c.Node, Term: c.Term, Began: e.time}
 	e.leaderships.add(e.time)
 	e.emit(Event{Kind: EventLeadershipBegan, Term: c.Term, Name: c.Node})

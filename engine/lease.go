@@ -22,6 +22,8 @@ type lease struct {
 	path    string
 	// claimBy is when the lease ends unless its request is repeated. It is 0 once an answer has reported the grants.
 	claimBy LogTime
+	// longest is the longest hold that the lease has had besides its current ttl. A new epoch keeps it for as long.
+	longest time.Duration
 	// data is the value of a key.
 	data string
 }
@@ -90,7 +92,7 @@ func (e *Engine) leased(s *session) Result {
 	return answer
 }
 
-// grantsOf yields the grants of a lease by token. The loop must not end any.
+// grantsOf yields the grants of a lease or a session by token. The loop must not end any.
 func (e *Engine) grantsOf(s *session) func(yield func(*lock, *grant) bool) {
 	return func(yield func(*lock, *grant) bool) {
 		for token, path := range s.own.grants.All() {

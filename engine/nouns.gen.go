@@ -200,7 +200,7 @@ var newCommand = [...]func() Command{
 func (x codec) body(v Command) codec {
 	switch v := v.(type) {
 	case *BecomeLeader:
-		return x.uint(&v.Term).string(&v.Node)
+		return x.uint(&v.Term).string(&v.Node).token(&v.Token)
 	case *Tick:
 		return x.uint(&v.Term)
 	case *OpenSession:

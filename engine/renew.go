@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"time"
 
 	"lockstep/engine/cow"
 	"lockstep/engine/fingerprint"
@@ -28,14 +29,22 @@ func FirstToken(epoch uint64) Token { return Token(epoch) * TokensPerEpoch }
 // EpochOf returns the epoch to which a token belongs in a restored cluster.
 func EpochOf(t Token) uint64 { return uint64(t / TokensPerEpoch) }
 
+// Promises bounds what the holders in a saved state may have been promised after it was saved.
+type Promises struct {
+	// Lengthening is the factor by which a leader may have lengthened the TTL that a client asked for.
+	Lengthening int
+	// Hold is how far a lease may have been extended, even if it had never asked for as much. It is at most MaxHold.
+	Hold time.Duration
+}
+
 // Renew turns the state into the first state of a later epoch and returns it. The engine and its other
 // views must not be used any more. Renew returns ErrEpoch, wrapped, if the epoch cannot follow this one.
 //
 // The clients of the old epoch cannot continue their sessions. Their grants stay until the sessions
-// expire, one full TTL after the first leadership: by then, no client considers an old grant valid.
+// expire, after the longest TTL that they may have had: by then, no client considers an old grant valid.
 // Sessions without grants and all waiting requests are gone. Persistent grants, values and rules stay.
 // Every later grant excludes all tokens of earlier epochs. No leadership has begun in the new epoch yet.
-func (e *Engine) Renew(epoch uint64) (*View, error) {
+func (e *Engine) Renew(epoch uint64, promised Promises) (*View, error) {
 	after := FirstToken(epoch) - 1
 	if epoch <= e.epoch || epoch > MaxEpoch || after < e.lastToken {
 		return nil, fmt.Errorf("%w: epoch %d cannot follow epoch %d, whose last token is %d", ErrEpoch, epoch, e.epoch, e.lastToken)
@@ -43,9 +52,11 @@ func (e *Engine) Renew(epoch uint64) (*View, error) {
 	var gone []SessionID
 	for id, s := range e.sessions.All() {
 		if s.lease != nil {
-			e.carryOverLease(s)
+			e.carryOverLease(s, promised.Hold)
 		} else {
+			s.lengthenFully(promised.Lengthening)
 			s.enterNewEpoch(epoch)
+			e.keepHolds(s, s.ttl) // they may have been extended, but no grant is valid for longer than its session
 		}
 		if s.grants == 0 {
 			gone = append(gone, id)
@@ -75,6 +86,15 @@ func (e *Engine) Renew(epoch uint64) (*View, error) {
 	return e.View(), nil
 }
 
+// lengthenFully gives a session the longest TTL that a leader with this factor could have given it.
+func (s *session) lengthenFully(factor int) {
+	times := min(time.Duration(factor), MaxTTL/s.openTTL)
+	if s.openTTL*times > s.ttl {
+		s.ttl, s.grace = s.openTTL*times, s.openGrace*times
+		s.ttlVersion++
+	}
+}
+
 // enterNewEpoch leaves a session to its expiry. The client may have sent heartbeats after the state was
 // saved, so the recorded silence does not count.
 func (s *session) enterNewEpoch(epoch uint64) {
@@ -89,16 +109,21 @@ func (s *session) enterNewEpoch(epoch uint64) {
 	binary.BigEndian.PutUint64(s.secretHash[:], fingerprint.Of(epoch, s.secretHash[:]))
 }
 
-// carryOverLease leaves a lease to its end. It may have been claimed and extended after the state was saved, so it stays for its full
-// hold. It may have ended, too. So it can still be released, but not extended.
-func (e *Engine) carryOverLease(s *session) {
+// carryOverLease leaves a lease to its end. It may have been claimed and extended after the state was saved, so it stays for the longest
+// hold that it has ever had, or for atLeast. It may have ended, too. So it can still be released, but not extended.
+func (e *Engine) carryOverLease(s *session, atLeast time.Duration) {
 	if s.grants == 0 {
 		e.leases--
 	}
 	s.lost, s.lease.claimBy = cmp.Or(s.lost, EndBroken), 0
+	e.keepHolds(s, max(s.ttl, s.lease.longest, atLeast))
+}
+
+// keepHolds lets no hold of a session or a lease end within d.
+func (e *Engine) keepHolds(s *session, d time.Duration) {
 	for _, g := range e.grantsOf(s) {
-		if s.ttl != 0 {
-			g.amend(func(t *terms) { t.until = max(t.until, logtime.Add(e.time, s.ttl)) })
+		if g.terms().until != 0 {
+			g.amend(func(t *terms) { t.until = max(t.until, logtime.Add(e.time, d)) })
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // renewed returns an engine that was restored from a state of an earlier epoch.
 func renewed(t require.TestingT, e *Engine, epoch uint64) *Engine {
-	view, err := e.Renew(epoch)
+	view, err := e.Renew(epoch, Promises{Lengthening: 4, Hold: time.Minute})
 	require.NoError(t, err)
 	var b bytes.Buffer
 	require.NoError(t, view.WriteSnapshot(&b))
@@ -92,12 +92,35 @@ func TestClientsOfTheOldEpochCannotContinueTheirSessions(t *testing.T) {
 func TestEpochsOnlyGoForward(t *testing.T) {
 	for name, epoch := range map[string]uint64{"the same": 7, "an earlier one": 6, "beyond the last": MaxEpoch + 1} {
 		t.Run(name, func(t *testing.T) {
-			_, err := lived(t).Renew(epoch)
+			_, err := lived(t).Renew(epoch, Promises{})
 			require.ErrorIs(t, err, ErrEpoch)
 		})
 	}
 	e := lived(t)
 	e.lastToken = FirstToken(9)
-	_, err := e.Renew(9)
+	_, err := e.Renew(9, Promises{})
 	require.ErrorIs(t, err, ErrEpoch, "it would repeat tokens")
+}
+
+func TestNewEpochKeepsWhatMayHaveBeenPromised(t *testing.T) {
+	e := New(DefaultConfig(1))
+	e.Apply(Entry{Index: 1, Term: 1, Batch: Batch{Time: 1, Commands: []Command{
+		&OpenSession{SecretHash: [32]byte{1}, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "p"},
+		&Acquire{Request: Request{Session: 1, Incarnation: 1, Sequence: 1}, Owner: 1, Path: "/timed", Mode: Exclusive, Hold: time.Hour},
+		&AcquireLease{SecretHash: [32]byte{2}, Principal: "p", Path: "/extended", Mode: Exclusive, Hold: time.Second},
+		&ExtendLease{SecretHash: [32]byte{2}, Principal: "p", Hold: time.Hour},
+	}}})
+	e.Apply(Entry{Index: 2, Term: 1, Batch: Batch{Time: LogTime(time.Hour - time.Second), Commands: []Command{
+		&AcquireLease{SecretHash: [32]byte{3}, Principal: "p", Path: "/short", Mode: Exclusive, Hold: time.Second},
+	}}})
+	for _, epoch := range []uint64{2, 3} { // a second restore adds nothing
+		e = renewed(t, e, epoch)
+		s, _ := e.Session(1)
+		assert.Equal(t, 40*time.Second, s.TTL)
+		left := map[string]time.Duration{}
+		for l := range e.View().Locks("/", "") {
+			left[l.Path] = l.Holders[0].Until.Sub(e.Time())
+		}
+		assert.Equal(t, map[string]time.Duration{"/timed": 40 * time.Second, "/extended": time.Hour, "/short": time.Minute}, left)
+	}
 }

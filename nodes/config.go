@@ -36,6 +36,11 @@ type Config struct {
 	// FormAfter is how long the node looks for nodes that have data of a cluster with this name
 	// before it forms a new one.
 	FormAfter time.Duration
+	// Traces, if not empty, says what shows that the cluster has existed before, and what an operator can do. The node then forms no
+	// new cluster, but it still joins one.
+	Traces string
+	// FirstToken is the first token of a new cluster, at most that of engine.MaxEpoch. 0 takes it from the time of day.
+	FirstToken engine.Token
 
 	// Limits bound the replicated state. They must be the same on all nodes and never change during
 	// the life of a cluster.
@@ -68,6 +73,7 @@ func DefaultConfig() Config {
 		Config: raftwire.DefaultConfig(), Limits: engine.DefaultLimits(),
 		Batches: propose.DefaultConfig(), Rounds: quorum.DefaultConfig(), Watches: watch.DefaultConfig(),
 		Lengthening: 4,
+		FirstToken:  1,
 		Shares:      share.DefaultLimits(),
 		StopTimeout: 10 * time.Second,
 		FormAfter:   3 * time.Second,
@@ -84,6 +90,7 @@ func (c Config) Validate() error {
 	}
 	refuse(c.Listen == "", "Listen is empty")
 	refuse(len(c.Node) > engine.MaxNodeBytes, "Node has %d bytes, more than %d", len(c.Node), engine.MaxNodeBytes)
+	refuse(c.FirstToken > engine.FirstToken(engine.MaxEpoch), "FirstToken %d is too high", c.FirstToken)
 	refuse(c.StopTimeout <= 0, "StopTimeout %v is not positive", c.StopTimeout)
 	if address, member := c.Members[c.Node]; len(c.Members) > 0 {
 		refuse(!member, "Members does not include this node, %q", c.Node)

@@ -135,7 +135,7 @@ func (n *Node) build() error {
 	if err != nil {
 		return err
 	}
-	leaderships := leadership.Config{Propose: cfg.Batches, Confirm: cfg.Rounds, Lengthening: cfg.Lengthening}
+	leaderships := leadership.Config{Propose: cfg.Batches, Confirm: cfg.Rounds, Lengthening: cfg.Lengthening, FirstToken: cfg.FirstToken}
 	n.tracker = leadership.New(cfg.Node, leaderships, leadership.Deps{
 		Voters: voters{n}, Clocks: deps.Clocks, Logger: deps.Logger, Tracing: deps.Tracing, Observer: deps.Observer,
 		Changed: func() { n.server.LeadershipChanged() }, Operator: n.preferred,

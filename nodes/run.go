@@ -96,7 +96,7 @@ func (n *Node) electable(raft *raftwire.Raft) leadership.Raft {
 // identify opens the identity of the node's disk, which decides on all connections to other nodes.
 func (n *Node) identify(raft *raftwire.Raft) error {
 	keeper, err := identity.Open(identity.Config{
-		Node: n.cfg.Node, Cluster: n.cfg.Cluster, Epoch: n.cfg.Epoch, Members: n.cfg.Members, FormAfter: n.cfg.FormAfter,
+		Node: n.cfg.Node, Cluster: n.cfg.Cluster, Epoch: n.cfg.Epoch, Members: n.cfg.Members, FormAfter: n.cfg.FormAfter, Traces: n.cfg.Traces,
 	}, identity.Deps{
 		Raft: raft, Epoch: n.replica.Epoch, Rand: n.rand, Clock: n.deps.Clocks.Mono,
 		Logger: n.deps.Logger, Changed: n.peers.Retry, Halt: n.deps.Halt,

@@ -53,9 +53,11 @@ const (
 	ContentsNone Contents = 2
 	// ContentsOld is the copy made by CopyDisk.
 	ContentsOld Contents = 3
+	// ContentsBackups is an empty disk, beside a volume with backups of the cluster. Needs CanRestore.
+	ContentsBackups Contents = 4
 )
 
-var contents = []string{ContentsOwn: "own", ContentsNone: "none", ContentsOld: "old"}
+var contents = []string{ContentsOwn: "own", ContentsNone: "none", ContentsOld: "old", ContentsBackups: "backups"}
 
 // String returns what is on the disk.
 func (c Contents) String() string { return field.NameOf(c, contents) }

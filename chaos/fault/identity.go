@@ -65,6 +65,12 @@ var identityKinds = []Kind{
 		Heals: "the nodes get their own disks back",
 		begin: wipedMajority,
 	},
+	{
+		Name: "lost-volumes", Family: disk, Needs: CanExchange | CanRestore, MinDuration: time.Second,
+		Does:  "all voters return with empty disks and see the backups of their cluster, which stops serving",
+		Heals: "the nodes get their own disks back",
+		begin: lostVolumes,
+	},
 }
 
 func threeVoters(c Cluster) bool { return len(c.Voters) >= 3 }
@@ -315,4 +321,12 @@ func wipedMajority(in *Injection, _ values) error {
 		voters[i], voters[len(voters)-1] = voters[len(voters)-1], voters[i]
 	}
 	return in.each(voters[:len(voters)/2+1], func(node string) { in.exchange(node, ContentsNone) })
+}
+
+func lostVolumes(in *Injection, _ values) error {
+	voters := in.sound()
+	if len(voters) < len(in.voters()) {
+		return errNoVictim
+	}
+	return in.each(voters, func(node string) { in.exchange(node, ContentsBackups) })
 }

@@ -19,6 +19,7 @@ import (
 	"lockstep/cmd/lockstepd/internal/adminserver"
 	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/cmd/lockstepd/internal/metrics"
+	"lockstep/engine"
 	"lockstep/gateway/httpapi"
 	"lockstep/internal/backups"
 	"lockstep/internal/settings"
@@ -57,7 +58,11 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 		return err
 	}
 	defer func() { err = errors.Join(err, directory.Close()) }()
-	files, err := openAudit(s, directory.Identity().Epoch, logger)
+	cfg, err := configFor(s, directory)
+	if err != nil {
+		return err
+	}
+	files, err := openAudit(s, cfg.Epoch, logger)
 	if err != nil {
 		return err
 	}
@@ -83,11 +88,6 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	following, stop := context.WithCancel(context.Background())
 	defer stop()
 	background.Go(func() { identity.Follow(following, certificateInterval, network) })
-	cfg := nodeConfig(s)
-	cfg.Epoch = directory.Identity().Epoch
-	if hasState(directory.Stores()) {
-		cfg.Members = nil // they have formed the cluster, and may have moved since
-	}
 	recorder := tracing.New(clocks.Mono, tracing.DefaultEntries)
 	seen, err := applied(s)
 	if err != nil {
@@ -131,6 +131,18 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	return node.Run(ctx)
 }
 
+// configFor returns the configuration of the node that runs on a directory. The audit log must not be open yet.
+func configFor(s *settings.Settings, directory *disk.Directory) (cfg nodes.Config, err error) {
+	cfg = nodeConfig(s)
+	cfg.Epoch = directory.Identity().Epoch
+	if hasState(directory.Stores()) {
+		cfg.Members = nil // they have formed the cluster, and may have moved since
+		return cfg, nil
+	}
+	cfg.Traces, err = findTraces(s)
+	return cfg, err
+}
+
 // hasState reports whether the node has ever been a member of a cluster. If its stores cannot be read, the node says why.
 func hasState(stores raftwire.Stores) bool {
 	last, err := stores.Log.LastIndex()
@@ -172,6 +184,7 @@ func nodeConfig(s *settings.Settings) nodes.Config {
 	cfg.Members = s.Members
 	cfg.Operators, cfg.Lengthening = s.Operators, int(s.Sessions.Lengthening)
 	cfg.StopTimeout, cfg.FormAfter = s.Stop.Timeout, s.Form.After
+	cfg.FirstToken = engine.Token(s.Form.FirstToken)
 	cfg.WallTime = true
 	return cfg
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/engine"
 	"lockstep/internal/settings"
 	"lockstep/internal/survivors"
 	"lockstep/nodes/disk"
@@ -49,7 +50,7 @@ term, and of those with the highest entry. The node must be stopped.
 
 With --accept-loss, a new epoch begins. The node becomes the only member of a cluster with the same
 name, a new ID, and all locks, values and rules that the directory has. Fencing tokens continue above
-all earlier ones. Old clients keep their locks until their sessions would have expired. Nodes with old
+all earlier ones. Old clients keep their locks as long as they may have been promised. Nodes with old
 data cannot join; add them again with empty data directories.
 
 The node serves two seconds after its start. Until then, it looks for other nodes that were recovered
@@ -60,12 +61,13 @@ All options of "lockstepd serve" are accepted.`,
 		Example: `  lockstepd recover --config node.yaml                  # shows what would happen
   lockstepd recover --config node.yaml --accept-loss    # on one node only`,
 		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := load(loaded, file); err != nil {
-				return err
-			}
-			return recoverFrom(cmd.Context(), &loaded.Settings, file, accept, stdout)
-		},
+	}
+	keepLeases := settings.KeepLeasesFlag(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := load(loaded, file); err != nil {
+			return err
+		}
+		return recoverFrom(cmd.Context(), &loaded.Settings, file, accept, *keepLeases, stdout)
 	}
 	cmd.Flags().StringVar(&file, "config", "", "configuration file of the node, in YAML")
 	cmd.Flags().BoolVar(&accept, "accept-loss", false, "begin a new epoch with the data of this node; run this on one node only")
@@ -75,7 +77,7 @@ All options of "lockstepd serve" are accepted.`,
 }
 
 // recoverFrom reports what the data directory has. If the loss is accepted, it begins a new epoch.
-func recoverFrom(ctx context.Context, s *settings.Settings, file string, accept bool, out io.Writer) error {
+func recoverFrom(ctx context.Context, s *settings.Settings, file string, accept bool, keepLeases time.Duration, out io.Writer) error {
 	quiet := slog.New(slog.DiscardHandler)
 	have, err := offline.Read(s.Data, quiet)
 	switch {
@@ -122,9 +124,10 @@ Nothing has been changed. To begin a new epoch with this data, on this node only
 `, configFlag(file))
 		return err
 	}
+	promised := engine.Promises{Lengthening: int(s.Sessions.Lengthening), Hold: keepLeases}
 	begun, old, err := offline.Renew(s.Data, epoch.Config{
 		Cluster: s.Cluster, Node: s.Node, Members: map[string]string{s.Node: addressOf(s, have.End.Servers)},
-		Others: rivals, Now: time.Now(), Rand: system.Rand(),
+		Others: rivals, Now: time.Now(), Promised: promised, Rand: system.Rand(),
 	}, quiet)
 	if errors.Is(err, epoch.ErrClock) {
 		return coded(exits.Config, "recover: %w", err)
@@ -137,12 +140,13 @@ Nothing has been changed. To begin a new epoch with this data, on this node only
 Cluster %s has begun epoch %d with the ID %s. Its first token is %d.
 The old data is in %s. Remove it when you do not need it any more.
 
+%s
 What to do next:
   1. Start this node:  lockstepd serve%s
   2. Remove the data directories of all other nodes. The cluster refuses their old data.
   3. Add each of them:  lockstep members add NODE ADDRESS
      and start it with its empty data directory.
-`, s.Cluster, begun.Epoch, begun.ClusterID, begun.FirstToken, old, configFlag(file))
+`, s.Cluster, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.Kept.Explain(promised), configFlag(file))
 	return err
 }
 

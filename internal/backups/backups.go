@@ -159,12 +159,44 @@ func Newest(directory string) (file string, err error) {
 	return file, err
 }
 
-// Prune removes all but the newest files of a series, and its abandoned temporary files.
-func Prune(directory, series string, keep int, now time.Time) (removed []string, err error) {
+// NewestOf returns the latest backup in a directory that belongs to a cluster with this name, and when it was saved. file is empty
+// if there is none, or if the directory does not exist.
+func NewestOf(directory, cluster string) (file string, saved time.Time, err error) {
+	entries, err := os.ReadDir(directory)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", saved, nil
+	}
+	for _, e := range entries {
+		if !e.Type().IsRegular() || !strings.HasSuffix(e.Name(), Suffix) {
+			continue
+		}
+		path := filepath.Join(directory, e.Name())
+		if h := headerOf(path); h.Cluster == cluster && h.Saved.After(saved) {
+			file, saved = path, h.Saved
+		}
+	}
+	return file, saved, err
+}
+
+// headerOf returns as much of a backup's header as can be read, even if another version wrote it.
+func headerOf(file string) backup.Header {
+	f, err := os.Open(file)
+	if err != nil {
+		return backup.Header{}
+	}
+	defer f.Close()
+	h, _ := backup.Peek(f)
+	return h
+}
+
+// Prune removes all but the newest files of a series, and its abandoned temporary files. It counts and removes only
+// backups of the cluster with this ID: those of an earlier cluster may be all that is left of it.
+func Prune(directory, series, clusterID string, keep int, now time.Time) (removed []string, err error) {
 	files, _, err := List(directory, series)
 	if err != nil {
 		return nil, err
 	}
+	files = slices.DeleteFunc(files, func(file string) bool { return headerOf(file).ClusterID != clusterID })
 	removed = files[:max(0, len(files)-keep)]
 	left, err := filepath.Glob(filepath.Join(directory, tempPrefix+"*"))
 	left = slices.DeleteFunc(left, func(file string) bool {

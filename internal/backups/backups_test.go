@@ -139,11 +139,11 @@ func TestPruneRemovesOnlyOldFilesOfItsSeries(t *testing.T) {
 	for _, name := range append(others, left) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
-	removed, err := Prune(dir, "orders", 2, time.Now())
+	removed, err := Prune(dir, "orders", "", 2, time.Now())
 	require.NoError(t, err)
 	assert.Len(t, removed, 2)
 	assert.Contains(t, names(t, dir), left, "a process may still write it")
-	_, err = Prune(dir, "orders", 2, time.Now().Add(tempMaxAge+time.Hour))
+	_, err = Prune(dir, "orders", "", 2, time.Now().Add(tempMaxAge+time.Hour))
 	require.NoError(t, err)
 	assert.ElementsMatch(t, append(others[:6], others[8:]...), names(t, dir))
 }
@@ -241,4 +241,21 @@ func TestNewEpochIsSavedAtOnce(t *testing.T) {
 		assert.Empty(t, last.GetLastFile(), "this epoch has no backup")
 		assert.EqualValues(t, 2, last.GetFailures(), "it tries again after a minute")
 	})
+}
+
+func TestBackupsOfAnotherClusterAreNeverPruned(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		for _, id := range []string{"old", "new"} {
+			run(t, &Schedule{Directory: dir, Series: "x", Every: time.Hour, Keep: 2, Source: func(w io.Writer) (backup.Header, error) {
+				h := backup.Header{Cluster: "orders", ClusterID: id, Saved: time.Now()}
+				return h, backup.Write(w, h, engine.New(engine.DefaultConfig(1)).View())
+			}}, 5*time.Hour)
+		}
+	})
+	var ids []string
+	for _, name := range names(t, dir) {
+		ids = append(ids, headerOf(filepath.Join(dir, name)).ClusterID)
+	}
+	assert.Equal(t, []string{"old", "old", "new", "new"}, ids)
 }

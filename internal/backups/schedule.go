@@ -133,7 +133,7 @@ func (s *Schedule) once(now time.Time) (Saved, error) {
 	if err != nil {
 		return Saved{}, err
 	}
-	if _, err := Prune(s.Directory, s.Series, s.Keep, now); err != nil {
+	if _, err := Prune(s.Directory, s.Series, saved.Backup.ClusterID, s.Keep, now); err != nil {
 		return saved, fmt.Errorf("the backup is complete, but older ones cannot be removed: %w", err)
 	}
 	return saved, nil

@@ -78,6 +78,10 @@ func options(s *Settings) *pflag.FlagSet {
 		"factor by which this node, as leader, may lengthen TTLs while it is behind with heartbeats; 1: never")
 	f.Var((*duration)(&s.Form.After), "form-after",
 		"before forming a new cluster, how long to look for nodes that have data of a cluster with this name")
+	f.Var((*timestamp)(&s.Form.IgnoreBefore), "form-ignore-before",
+		"form a new, empty cluster although there are backups or an audit log from before this time, such as 2026-05-01T03:00:00Z")
+	f.Var((*count)(&s.Form.FirstToken), "form-first-token",
+		"first fencing token of a new cluster; 0: from the clock, which is above the tokens of all earlier clusters")
 	f.Var((*duration)(&s.Stop.Timeout), "stop-timeout", "maximum duration of a clean shutdown, including the leadership transfer")
 	return f
 }

@@ -46,8 +46,12 @@ type Settings struct {
 		Keep      uint64
 	}
 	Sessions struct{ Lengthening uint64 }
-	Form     struct{ After time.Duration }
-	Stop     struct{ Timeout time.Duration }
+	Form     struct {
+		After        time.Duration
+		IgnoreBefore time.Time
+		FirstToken   uint64
+	}
+	Stop struct{ Timeout time.Duration }
 }
 
 // TLS has the paths of the PEM files for mutual authentication.

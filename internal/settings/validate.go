@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"lockstep/engine"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/group/expiry"
 )
@@ -85,6 +86,10 @@ func (l *Loaded) Validate() error {
 	c.check("sessions.lengthening", l.Sessions.Lengthening >= 1 && l.Sessions.Lengthening <= expiry.MaxLengthening,
 		"%d is outside the range 1 to %d", l.Sessions.Lengthening, expiry.MaxLengthening)
 	c.check("form.after", l.Form.After >= 0 && l.Form.After <= MaxFormAfter, "%v is outside the range 0 to %v", l.Form.After, MaxFormAfter)
+	c.check("form.ignore-before", time.Until(l.Form.IgnoreBefore) < time.Hour,
+		"it is in the future, so the loss of the new cluster would go unnoticed, too: use the current time")
+	c.check("form.first-token", l.Form.FirstToken <= uint64(engine.FirstToken(engine.MaxEpoch)),
+		"%d leaves no room for tokens, which have 53 bits", l.Form.FirstToken)
 	c.check("stop.timeout", l.Stop.Timeout > 0 && l.Stop.Timeout <= MaxStopTimeout,
 		"%v is outside the range 0 to %v", l.Stop.Timeout, MaxStopTimeout)
 	return errors.Join(c.problems...)

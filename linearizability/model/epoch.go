@@ -2,6 +2,7 @@ package model
 
 import (
 	"slices"
+	"time"
 
 	"lockstep/linearizability/history"
 )
@@ -11,7 +12,8 @@ import (
 // Nobody can continue a session of an earlier epoch. Sessions that hold nothing are gone, and those that
 // hold locks stay until they expire. Waiting requests are gone. Persistent grants, lock delays, values and
 // rules stay. Later tokens are above all earlier ones, and later grants exclude all earlier tokens.
-// A lease may have been claimed and extended since, so it stays for its full hold. It can be released, but not extended.
+// A lease may have been claimed and extended since, so it stays for its longest hold. It can be released, but not extended.
+// A session may have been lengthened, and its holds extended, so both last for the longest possible TTL.
 func (s *Service) Renew(e history.Epoch) {
 	s.lastToken = e.FirstToken - 1
 	for id, x := range s.sessions {
@@ -21,16 +23,15 @@ func (s *Service) Renew(e history.Epoch) {
 			continue
 		}
 		if x.lease == nil {
-			x.enterNewEpoch()
+			x.enterNewEpoch(e)
+			s.keepHolds(x, x.ttl)
 		}
 	}
 	s.leases = those(s.leases, func(x *session) bool { return len(x.grants) > 0 })
 	for _, x := range s.leases {
 		x.loses(history.EndBroken)
 		x.lease.claimBy = 0
-		for _, g := range x.grants {
-			g.until = max(g.until, s.endOf(x.ttl))
-		}
+		s.keepHolds(x, max(x.ttl, x.lease.longest, e.Hold))
 	}
 	s.touched = nil
 	s.requeueing = pass{}
@@ -43,7 +44,11 @@ func (s *Service) Renew(e history.Epoch) {
 }
 
 // enterNewEpoch leaves a session to its expiry. Its client may have sent heartbeats until the end of the epoch.
-func (x *session) enterNewEpoch() {
+func (x *session) enterNewEpoch(e history.Epoch) {
+	if ttl := e.LongestTTL(x.openTTL); ttl > x.ttl {
+		x.ttl, x.grace = ttl, ttl/x.openTTL*x.openGrace
+		x.ttlVersion++
+	}
 	if x.state == history.SessionJeopardy {
 		x.state = history.SessionAlive
 	}
@@ -52,4 +57,13 @@ func (x *session) enterNewEpoch() {
 	x.acked = x.lastSequence
 	clear(x.answers)
 	x.outcomes, x.waits = nil, nil
+}
+
+// keepHolds lets no hold of a session or a lease end within d.
+func (s *Service) keepHolds(x *session, d time.Duration) {
+	for _, g := range x.grants {
+		if g.until != 0 {
+			g.until = max(g.until, s.endOf(d))
+		}
+	}
 }

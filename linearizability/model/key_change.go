@@ -56,6 +56,7 @@ func (s *Service) replaceKey(c *history.Command, k history.KeyChange) {
 
 func (s *Service) holdKey(k history.KeyChange) {
 	g := s.keyGrant(k.Path)
+	g.session.lease.longest = max(g.session.lease.longest, g.session.ttl)
 	g.session.ttl = k.Hold
 	s.moveEnd(g, s.endOf(k.Hold))
 }

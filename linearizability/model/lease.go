@@ -15,6 +15,8 @@ type lease struct {
 	asked history.Command
 	// claimBy is when the lease ends unless its request is repeated. It is 0 once an answer has reported the grants.
 	claimBy time.Duration
+	// longest is the longest hold that the lease has had besides its current TTL.
+	longest time.Duration
 	// lost is why the lease lost its wait or its first grant, or 0.
 	lost history.EndReason
 }

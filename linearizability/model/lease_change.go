@@ -27,6 +27,7 @@ func (s *Service) extendLease(c *history.Command) history.Result {
 			s.keepReceipt(hashOfExtension(c), c.Principal, s.refuse(history.ReasonSecretReused))
 		}
 	}
+	x.lease.longest = max(x.lease.longest, c.Hold)
 	for _, g := range x.grants {
 		s.extend(x, &history.Command{Owner: g.owner, Path: g.lock.path, Token: g.token, Hold: cmp.Or(c.Hold, x.ttl)})
 	}

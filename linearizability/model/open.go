@@ -40,7 +40,7 @@ func (s *Service) open(c *history.Command) history.Result {
 	x := &session{
 		id: s.lastSession, incarnation: 1, state: history.SessionAlive,
 		secretHash: c.SecretHash, principal: c.Principal, label: c.Label, ttl: c.TTL, grace: c.Grace,
-		answers: make(map[uint64]answer),
+		openTTL: c.TTL, openGrace: c.Grace, answers: make(map[uint64]answer),
 	}
 	for _, o := range c.Outers.Items() {
 		if outer := s.sessions[o.Session]; outer != nil && outer.lease == nil && outer.principal == c.Principal {

@@ -158,6 +158,9 @@ func (s *Service) execute(c *history.Command) history.Result {
 func (s *Service) decision(c *history.Command) history.Result {
 	switch c.Kind { //nolint:exhaustive // only the service's own decisions get here
 	case history.CommandBecomeLeader:
+		if s.lastToken == 0 { // a new cluster
+			s.lastToken = c.Token
+		}
 		s.leaderships = append(s.leaderships, s.now)
 		if len(s.leaderships) > leadershipsKept {
 			s.leaderships, s.forgotten = s.leaderships[1:], true

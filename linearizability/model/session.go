@@ -22,6 +22,8 @@ type session struct {
 	principal  string
 	label      string
 	ttl, grace time.Duration
+	// openTTL and openGrace are what the client asked for.
+	openTTL, openGrace time.Duration
 	// ttlVersion counts the changes of the TTL.
 	ttlVersion uint64
 	silence    time.Duration

@@ -59,8 +59,8 @@ func TestOraclesKnowKeys(t *testing.T) {
 	a.holdKey(time.Minute)
 	a.holdKey(time.Second)
 	a.tickAfter(800 * time.Millisecond)
-	a.restore(2) // the key gets its last TTL again
-	a.tickAfter(500 * time.Millisecond)
+	a.restore(2) // the key gets its longest TTL again
+	a.tickAfter(time.Minute - 500*time.Millisecond)
 	take, remove := b.onKey(history.OpTakeKeys, time.Second), a.onKey(history.OpDeleteKeys, 0)
 	a.tickAfter(time.Second)
 	b.returned(take, refused("ErrHeld"))

@@ -27,6 +27,7 @@ func checkTime(log *history.Log) Judgement {
 	if moves := log.Header().Limits.MovesPerEntry; moves != 0 && moves < model.DefaultLimits().MovesPerEntry {
 		d.limit = 1 // a single deadline can take all moves of its entry; WIT counts them
 	}
+	promised := newPromises()
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Sent:
@@ -39,8 +40,12 @@ func checkTime(log *history.Log) Judgement {
 		case history.Entry:
 			t.entry(l, e)
 			d.entry(l, e)
+			promised.entry(e)
 		case history.Epoch:
-			d.epoch(l.Seq)
+			kept := promised.epoch(e)
+			t.epoch(l, promised.ttls, kept)
+			d.epoch(l.Seq, kept)
+			s.epoch(l.Seq, promised.ttls)
 		}
 		s.line(l)
 	}

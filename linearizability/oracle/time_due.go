@@ -17,9 +17,7 @@ type delays struct {
 	now   time.Duration
 	// byToken and byWaiter hold the requested lock delays.
 	byToken, byWaiter map[uint64]time.Duration
-	// ttls holds the TTL with which each lease was acquired, and leased that of each of their grants, by token.
-	ttls, leased map[uint64]time.Duration
-	keys         keyLeases
+	keys              keyLeases
 	// closed holds ended grants with a lock delay, by path.
 	closed map[string][]deadGrant
 	// current holds the deadlines that apply. pending also holds those that have been met, dropped or moved since.
@@ -37,8 +35,7 @@ type deadGrant struct {
 
 func newDelays(log *history.Log, v *Judgement) *delays {
 	return &delays{
-		Judgement: v, byToken: map[uint64]time.Duration{}, byWaiter: map[uint64]time.Duration{},
-		ttls: map[uint64]time.Duration{}, leased: map[uint64]time.Duration{}, keys: keysOf(log),
+		Judgement: v, byToken: map[uint64]time.Duration{}, byWaiter: map[uint64]time.Duration{}, keys: keysOf(log),
 		closed: map[string][]deadGrant{}, current: map[deadlineName]time.Duration{},
 	}
 }
@@ -62,10 +59,10 @@ func (d *delays) entry(l history.Line, e history.Entry) {
 	d.nothingIsOverdue(l, e, fired)
 }
 
-// epoch forgets all waits. None of them is in the state with which an epoch begins. Each lease gets its whole TTL again.
-func (d *delays) epoch(seq uint64) {
-	for _, token := range slices.Sorted(maps.Keys(d.leased)) {
-		if name, until := (deadlineName{holds, token}), d.now+d.leased[token]; d.current[name] != 0 && d.current[name] < until {
+// epoch forgets all waits. None of them is in the state with which an epoch begins. Holds last until the times in kept.
+func (d *delays) epoch(seq uint64, kept map[uint64]time.Duration) {
+	for _, token := range slices.Sorted(maps.Keys(kept)) {
+		if name, until := (deadlineName{holds, token}), kept[token]; d.current[name] != 0 && d.current[name] < until {
 			d.expect(name, until, seq)
 		}
 	}
@@ -74,9 +71,6 @@ func (d *delays) epoch(seq uint64) {
 
 // asked records the lock delay of a request that was just granted or queued.
 func (d *delays) asked(index uint64, c history.Command, r history.Result) {
-	if r.Kind == history.ResultLeased {
-		d.ttls[r.Session] = c.Hold
-	}
 	switch {
 	case hasGrants(r), r.Kind == history.ResultGranted && r.Grant.Since.Index == index && r.Grant.Count == 1:
 		for _, g := range r.Grants() {
@@ -92,7 +86,6 @@ func (d *delays) change(l history.Line, c history.Change) (fired bool) {
 	if d.keys[c.Token] != 0 && (c.Kind == history.ChangeGranted || c.Kind == history.ChangeExtended) {
 		// Only the last TTL of a key counts. It may be shorter than the one before, or none.
 		delete(d.current, deadlineName{holds, c.Token})
-		d.leased[c.Token] = max(c.Until-d.now, 0)
 	}
 	switch c.Kind { //nolint:exhaustive // in the other changes, Until is the end of a hold
 	case history.ChangeQueued:
@@ -101,9 +94,6 @@ func (d *delays) change(l history.Line, c history.Change) (fired bool) {
 		delete(d.current, deadlineName{waits, c.Waiter})
 		return c.Reason == history.EndWaitTimedOut || c.Reason == history.EndAbandoned
 	case history.ChangeGranted:
-		if ttl := d.ttls[c.Session]; ttl != 0 {
-			d.leased[c.Token] = ttl
-		}
 		if c.Waiter != 0 {
 			delete(d.current, deadlineName{waits, c.Waiter})
 			d.byToken[c.Token] = d.byWaiter[c.Waiter]

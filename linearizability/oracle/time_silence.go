@@ -66,18 +66,17 @@ func (s *silences) line(l history.Line) {
 		}
 	case history.Entry:
 		s.entry(l, e)
-	case history.Epoch:
-		s.epoch(l.Seq)
 	}
 }
 
 // epoch ends the sessions without grants. The others begin a new TTL that no heartbeat can extend.
-func (s *silences) epoch(seq uint64) {
+func (s *silences) epoch(seq uint64, ttls map[uint64]time.Duration) {
 	for id, x := range s.sessions {
 		if s.grants[id] == 0 {
 			delete(s.sessions, id)
 			continue
 		}
+		x.ttl = max(x.ttl, ttls[id])
 		x.restart(seq)
 		clear(s.owners[id])
 	}

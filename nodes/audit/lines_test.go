@@ -244,7 +244,7 @@ func TestReplayedEntriesAreRecordedOnce(t *testing.T) {
 // The directory of a node that joins a restored cluster is older than the epoch.
 func TestJoiningNodeRecordsTheEpochOfTheCluster(t *testing.T) {
 	e := engine.New(engine.DefaultConfig(1))
-	view, err := e.Renew(7)
+	view, err := e.Renew(7, engine.Promises{})
 	require.NoError(t, err)
 	var snapshot bytes.Buffer
 	require.NoError(t, view.WriteSnapshot(&snapshot))
@@ -273,7 +273,7 @@ func TestRestoreThatKeepsTheLogLeavesNoGap(t *testing.T) {
 	old.acquire(session, "/a", engine.Exclusive)
 	var snapshot bytes.Buffer
 	old.replica.Locked(func(e *engine.Engine) {
-		view, err := e.Renew(7)
+		view, err := e.Renew(7, engine.Promises{})
 		require.NoError(t, err)
 		require.NoError(t, view.WriteSnapshot(&snapshot))
 	})

@@ -28,7 +28,7 @@ import (
 // fields of the header.
 const (
 	magic   = "LOCKSTEP BACKUP "
-	version = 2
+	version = 3
 	// maxLine bounds the length of both lines.
 	maxLine = 1 << 20
 )
@@ -62,6 +62,8 @@ type Header struct {
 	// contains everything that the cluster had acknowledged when the backup began.
 	Offline bool     `json:"offline,omitempty"`
 	Members []Member `json:"members"`
+	// Lengthening is the factor by which Node could lengthen TTLs, or 0 if that is unknown.
+	Lengthening int `json:"lengthening,omitempty"`
 	// These count the contents of the state.
 	Sessions uint64 `json:"sessions"`
 	Leases   uint64 `json:"leases,omitempty"`
@@ -127,6 +129,11 @@ func Read(r io.Reader) (Header, *engine.Engine, error) {
 // Check verifies the checksum of a backup and returns its header. It needs little memory.
 func Check(r io.Reader) (Header, error) {
 	return open(r, func(Header, io.Reader) error { return nil })
+}
+
+// Peek returns the header of a backup without reading or verifying the rest.
+func Peek(r io.Reader) (Header, error) {
+	return (&summed{in: bufio.NewReaderSize(r, maxLine), sum: sha256.New()}).header()
 }
 
 // open reads both lines, passes what follows to read, and compares the checksum.

@@ -105,9 +105,9 @@ func TestDamagedIdentityIsRefused(t *testing.T) {
 	for name, content := range map[string]string{
 		"empty":         "",
 		"no JSON":       "node=n1",
-		"unknown field": `{"format":2,"cluster":"c1","node":"n1","epoch":3,"color":"red"}`,
+		"unknown field": `{"format":3,"cluster":"c1","node":"n1","epoch":3,"color":"red"}`,
 		"no format":     `{"cluster":"c1","node":"n1","epoch":3}`,
-		"incomplete":    `{"format":2,"cluster":"c1","node":"n1"}`,
+		"incomplete":    `{"format":3,"cluster":"c1","node":"n1"}`,
 		"huge":          string(bytes.Repeat([]byte(" "), maxIdentity+1)),
 	} {
 		t.Run(name, func(t *testing.T) {

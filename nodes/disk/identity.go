@@ -22,7 +22,7 @@ type identityRecord struct {
 }
 
 // identityFormat is the format version of the whole directory. Format 1 belongs to pre-release builds.
-const identityFormat = 2
+const identityFormat = 3
 
 // checkFormat checks the format version in an identity file. It ignores all other fields, which depend on the format.
 func checkFormat(path string, data []byte) error {

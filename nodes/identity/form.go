@@ -27,6 +27,9 @@ func (k *Keeper) form() *lockstepv1.Problem {
 	if why := k.takenAlready(); why != nil {
 		return why
 	}
+	if why := k.existedBefore(mine); why != nil {
+		return why
+	}
 	charter := slices.Clone(mine)
 	var missing []string
 	for i, m := range mine {
@@ -68,6 +71,21 @@ func (k *Keeper) takenAlready() *lockstepv1.Problem {
 			return refused
 		}
 		return notYet("%s joins cluster %q as soon as it is connected to %s again", k.cfg.Node, k.cfg.Cluster, node)
+	}
+	return nil
+}
+
+// existedBefore returns why no new cluster may be formed if a member sees traces of an earlier one, and otherwise nil. Supervisors
+// restart nodes on empty volumes without asking anybody, and an empty cluster would have none of the old locks and rights.
+func (k *Keeper) existedBefore(members []member) *lockstepv1.Problem {
+	for _, m := range members {
+		traces := k.heard[m.Node].GetTraces()
+		if m.Node == k.cfg.Node {
+			traces = k.cfg.Traces
+		}
+		if traces != "" {
+			return problem("cluster %q has existed before, so no new one is formed: %s has no data, but finds %s", k.cfg.Cluster, m.Node, traces)
+		}
 	}
 	return nil
 }

@@ -39,6 +39,8 @@ type Config struct {
 	// listens for nodes that have data of a cluster with this name, and that may know this node or
 	// its address.
 	FormAfter time.Duration
+	// Traces, if not empty, says what shows that the cluster has existed before. No member then forms a new one.
+	Traces string
 }
 
 // Raft is the part of Raft that a Keeper uses. *raftwire.Raft implements it.
@@ -197,7 +199,7 @@ func (k *Keeper) Introduce(node string) *lockstepv1.Introduction {
 		Start: k.record.Start, Process: k.process,
 		Term:    k.deps.Raft.Term(),
 		Members: k.members(), LastTerm: k.deps.Raft.LastTerm(), LastIndex: k.deps.Raft.LastIndex(),
-		Memory: k.memories[node].message(), Alone: k.alone(), Epoch: k.epoch(), Unsettled: !k.settled(),
+		Memory: k.memories[node].message(), Alone: k.alone(), Epoch: k.epoch(), Unsettled: !k.settled(), Traces: k.cfg.Traces,
 	}
 }
 

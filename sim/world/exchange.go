@@ -41,6 +41,9 @@ func (w *World) Exchange(name string, with fault.Contents) error {
 		n.own = nil
 	case fault.ContentsNone:
 		n.insert(disk.Contents{}, history.HoldsNothing)
+	case fault.ContentsBackups:
+		n.insert(disk.Contents{}, history.HoldsNothing)
+		n.traces = "its backups"
 	case fault.ContentsOld:
 		n.insert(n.copied, history.HoldsOldCopy)
 	default:
@@ -52,6 +55,7 @@ func (w *World) Exchange(name string, with fault.Contents) error {
 // insert puts contents on the node's disk. The caller holds world.mu.
 func (n *node) insert(c disk.Contents, holds history.DiskHolds) {
 	n.disk.Exchange(c)
+	n.traces = ""
 	n.foreign, n.audited = holds != history.HoldsOwn, auditFile{}
 	n.world.deps.Inside.Exchanged(n.name)
 	n.world.deps.Record.Record(history.Disk{Name: n.name, Holds: holds})

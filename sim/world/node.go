@@ -29,6 +29,8 @@ type node struct {
 	// which they are to form a cluster.
 	id      string
 	members []string
+	// traces is what the next process finds of its cluster beside an empty disk, or "".
+	traces string
 	// intruder marks a node outside the cluster. stolenKey means that somebody else uses its key.
 	intruder, stolenKey bool
 	// number gives each node its own random streams.
@@ -134,6 +136,7 @@ func (n *node) build(
 	w := n.world
 	cfg := w.nodeConfig(n.name, n.clocks.Rate())
 	cfg.Node, cfg.Members = n.id, w.addresses(n.members)
+	cfg.Traces = n.traces
 	seen := &applied{node: n, gate: g}
 	return nodes.New(cfg, nodes.Deps{
 		Network: g.Network(net, w.delays.here),

@@ -11,6 +11,7 @@ import (
 	"lockstep/chaos/random"
 	"lockstep/engine"
 	"lockstep/linearizability/history"
+	"lockstep/nodes"
 	"lockstep/nodes/group/epoch"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
@@ -18,6 +19,9 @@ import (
 	"lockstep/sim/gate"
 	"lockstep/sim/neutral"
 )
+
+// promised is what the operator assumes about the time after the backup. The hold lies between those of the workload.
+var promised = engine.Promises{Lengthening: nodes.DefaultConfig().Lengthening, Hold: time.Second}
 
 // Restore implements fault.Exchanges. It does what an operator does with `lockstep backup`, without
 // taking any time.
@@ -44,6 +48,7 @@ func (w *World) Restore(r fault.Restoration) error {
 	}
 	w.deps.Record.Record(history.Epoch{
 		Number: begun.Epoch, Node: one.name, Cluster: begun.ClusterID, Index: state.Index, Term: state.Term, FirstToken: begun.FirstToken,
+		Lengthening: promised.Lengthening, Hold: promised.Hold,
 	})
 	w.deps.Inside.Renewed()
 	w.configuration, w.newest = make(map[string]bool, len(r.Members)), 0
@@ -179,7 +184,7 @@ func (w *World) restoreAgain(n *node, s fault.Intruder) (disk.Contents, error) {
 // caller holds world.mu.
 func (w *World) newEpochDisk(n *node, s epoch.State, members map[string]string) (first disk.Contents, begun epoch.Begun, err error) {
 	cfg := epoch.Config{
-		Cluster: clusterName, Node: n.id, Members: members, Now: n.wall(),
+		Cluster: clusterName, Node: n.id, Members: members, Now: n.wall(), Promised: promised,
 		Rand: random.New(w.plan.Seed, random.ForDisks, offlineDisks+uint64(w.Now())+s.Index),
 	}
 	if _, err := epoch.Next(s, cfg.Now, 0); errors.Is(err, epoch.ErrClock) {

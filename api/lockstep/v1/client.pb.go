@@ -669,7 +669,9 @@ type Introduction struct {
 	Epoch uint64 `protobuf:"varint,12,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// The sender knows no leader, or does not know whether its configuration is committed. Its cluster
 	// may have lost its majority forever, so a node with an empty disk does not join it yet.
-	Unsettled     bool `protobuf:"varint,13,opt,name=unsettled,proto3" json:"unsettled,omitempty"`
+	Unsettled bool `protobuf:"varint,13,opt,name=unsettled,proto3" json:"unsettled,omitempty"`
+	// What shows a node with an empty disk that its cluster has existed before, or empty. No new cluster is formed with such a node.
+	Traces        string `protobuf:"bytes,14,opt,name=traces,proto3" json:"traces,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -793,6 +795,13 @@ func (x *Introduction) GetUnsettled() bool {
 		return x.Unsettled
 	}
 	return false
+}
+
+func (x *Introduction) GetTraces() string {
+	if x != nil {
+		return x.Traces
+	}
+	return ""
 }
 
 // DiskMember is a member with its disk.
@@ -11365,7 +11374,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vKIND_CLIENT\x10\x01\x12\x0e\n" +
 	"\n" +
 	"KIND_RELAY\x10\x02\x12\r\n" +
-	"\tKIND_PEER\x10\x03\"\x9d\x03\n" +
+	"\tKIND_PEER\x10\x03\"\xb5\x03\n" +
 	"\fIntroduction\x12\x12\n" +
 	"\x04disk\x18\x01 \x01(\tR\x04disk\x12\x1d\n" +
 	"\n" +
@@ -11382,7 +11391,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	" \x01(\v2\x17.lockstep.v1.DiskMemoryR\x06memory\x12(\n" +
 	"\x05alone\x18\v \x01(\x0e2\x12.lockstep.v1.AloneR\x05alone\x12\x14\n" +
 	"\x05epoch\x18\f \x01(\x04R\x05epoch\x12\x1c\n" +
-	"\tunsettled\x18\r \x01(\bR\tunsettled\"d\n" +
+	"\tunsettled\x18\r \x01(\bR\tunsettled\x12\x16\n" +
+	"\x06traces\x18\x0e \x01(\tR\x06traces\"d\n" +
 	"\n" +
 	"DiskMember\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +

@@ -74,6 +74,7 @@ func openFiles(cfg Config, stop chan struct{}) (*files, error) {
 	if err != nil {
 		return nil, err
 	}
+	f.noted = f.through()
 	if err := f.reopen(); err != nil {
 		return nil, errors.Join(err, f.position.Close())
 	}
@@ -121,16 +122,6 @@ func (f *files) last() (audit.Position, error) {
 // through returns the last log entry that the node has seen, or nothing if that is not known.
 func (f *files) through() audit.Position { return positionIn(f.position) }
 
-// LastEpoch returns the last epoch of which the audit log in a directory knows, or 0.
-func LastEpoch(directory string) uint64 {
-	file, err := os.Open(join(directory, positionFile))
-	if err != nil {
-		return 0
-	}
-	defer file.Close()
-	return positionIn(file).Epoch
-}
-
 func positionIn(file io.ReaderAt) audit.Position {
 	var text [64]byte
 	n, _ := file.ReadAt(text[:], 0) // a short file is not an error here
@@ -143,7 +134,7 @@ func positionIn(file io.ReaderAt) audit.Position {
 
 // note saves how far the node has received.
 func (f *files) note(through audit.Position) {
-	if through != f.noted {
+	if through != f.noted && through.Index > 0 { // a node without data leaves the position of its earlier cluster
 		// A wrong position only reports a false gap.
 		_, _ = f.position.WriteAt(fmt.Appendf(nil, "%20d %20d\n", through.Epoch, through.Index), 0)
 		f.noted = through

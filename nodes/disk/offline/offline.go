@@ -93,19 +93,38 @@ func setTimes(written map[string]time.Time) error {
 	return nil
 }
 
-// Create begins a new epoch in an empty data directory. s must not be used any more. It returns
-// disk.ErrNotEmpty for a directory with contents, and the errors of epoch.Begin.
-func Create(directory string, s epoch.State, cfg epoch.Config, logger *slog.Logger) (epoch.Begun, error) {
-	if err := os.MkdirAll(directory, 0o700); err != nil {
-		return epoch.Begun{}, err
+// CheckUnused returns disk.ErrNotEmpty, wrapped, unless a directory is empty, or belongs to a stopped node that has never had data.
+func CheckUnused(directory string, logger *slog.Logger) error {
+	notEmpty := disk.CheckEmpty(directory)
+	if notEmpty == nil {
+		return nil
 	}
-	var begun epoch.Begun
+	if _, err := Read(directory, logger); errors.Is(err, epoch.ErrEmpty) {
+		return nil
+	}
+	return notEmpty
+}
+
+// Create begins a new epoch in an unused data directory. s must not be used any more. It returns the errors of CheckUnused and
+// epoch.Begin.
+func Create(directory string, s epoch.State, cfg epoch.Config, logger *slog.Logger) (begun epoch.Begun, err error) {
+	if err := os.MkdirAll(directory, 0o700); err != nil {
+		return begun, err
+	}
+	if err := CheckUnused(directory, logger); err != nil {
+		return begun, err
+	}
 	to, err := target(directory, s, cfg)
-	if err == nil {
-		err = disk.Create(to, logger, func(stores raftwire.Stores) error {
-			begun, err = epoch.Begin(stores, s, cfg)
-			return err
-		})
+	if err != nil {
+		return begun, err
+	}
+	fill := func(stores raftwire.Stores) (err error) {
+		begun, err = epoch.Begin(stores, s, cfg)
+		return err
+	}
+	err = disk.Create(to, logger, fill)
+	if errors.Is(err, disk.ErrNotEmpty) { // a node has waited in it
+		_, err = disk.Replace(to, logger, fill)
 	}
 	return begun, err
 }

@@ -50,7 +50,9 @@ type Config struct {
 	// AboveToken is a token that was issued after the state was saved, or 0 if none is known. Tokens
 	// of the new epoch are higher even if the clocks were wrong.
 	AboveToken uint64
-	Rand       *rand.Rand
+	// Promised decides how long the locks of the state stay locked.
+	Promised engine.Promises
+	Rand     *rand.Rand
 }
 
 // Begun describes an epoch that has begun.
@@ -60,6 +62,7 @@ type Begun struct {
 	ClusterID string `json:"cluster_id"`
 	// FirstToken is the first token that the cluster will issue.
 	FirstToken uint64 `json:"first_token,string"`
+	Kept       Kept   `json:"kept"`
 }
 
 // Next returns the number of the epoch that begins from a state. It is the current second, counted from
@@ -86,7 +89,7 @@ func Begin(stores raftwire.Stores, s State, cfg Config) (Begun, error) {
 		return Begun{}, err
 	}
 	from := s.Engine.Epoch()
-	first, err := s.Engine.Renew(number)
+	first, err := s.Engine.Renew(number, cfg.Promised)
 	if err != nil {
 		return Begun{}, err
 	}
@@ -116,5 +119,5 @@ func Begin(stores raftwire.Stores, s State, cfg Config) (Begun, error) {
 	if err := start.Write(stores); err != nil {
 		return Begun{}, err
 	}
-	return Begun{Epoch: number, ClusterID: id.Cluster, FirstToken: uint64(engine.FirstToken(number))}, nil
+	return Begun{Epoch: number, ClusterID: id.Cluster, FirstToken: uint64(engine.FirstToken(number)), Kept: keptIn(first)}, nil
 }

@@ -33,7 +33,7 @@ func restored(t require.TestingT, v *engine.View) *engine.Engine {
 func used(t require.TestingT, epoch uint64, tokens uint64, saved time.Time) State {
 	e := engine.New(engine.DefaultConfig(1))
 	if epoch > 1 {
-		view, err := e.Renew(epoch)
+		view, err := e.Renew(epoch, engine.Promises{})
 		require.NoError(t, err)
 		e = restored(t, view)
 	}

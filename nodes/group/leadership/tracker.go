@@ -40,6 +40,8 @@ type Config struct {
 	// Lengthening is the factor by which a leader under load may lengthen the TTLs that clients
 	// asked for. 1 leaves them unchanged.
 	Lengthening int
+	// FirstToken is the first token of a new cluster. 0 takes it from the time of day, as a restore does.
+	FirstToken engine.Token
 }
 
 // Observer measures leaderships. Its methods must return quickly and must not call the leadership.
@@ -92,6 +94,9 @@ func New(node string, cfg Config, deps Deps) *Tracker {
 	return &Tracker{node: node, cfg: cfg, deps: deps, clocks: deps.Clocks}
 }
 
+// Lengthening returns Config.Lengthening.
+func (o *Tracker) Lengthening() int { return o.cfg.Lengthening }
+
 // Current returns the current leadership, or nil if this node does not serve as leader.
 func (o *Tracker) Current() *Leadership {
 	t := o.current.Load()
@@ -139,9 +144,18 @@ func (o *Tracker) poll(raft Raft) {
 		return
 	}
 	o.asked.Store(term)
-	command := &engine.BecomeLeader{Node: o.node, Term: term}
+	command := &engine.BecomeLeader{Node: o.node, Term: term, Token: o.firstToken() - 1}
 	proposal := raft.Propose(replica.AppendEntry(nil, 0 /* no stamp */, engine.Batch{Commands: []engine.Command{command}}))
 	go o.await(proposal, term)
+}
+
+// firstToken returns the token with which the cluster begins if it has issued none yet.
+func (o *Tracker) firstToken() engine.Token {
+	if o.cfg.FirstToken != 0 {
+		return o.cfg.FirstToken
+	}
+	second := min(max(o.clocks.Wall().Unix(), 1), engine.MaxEpoch)
+	return engine.FirstToken(uint64(second))
 }
 
 // await waits for a proposed BecomeLeader and, if it failed, allows another one in the same term.

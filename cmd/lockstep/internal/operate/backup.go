@@ -129,7 +129,7 @@ Exit codes: 0 the backup is complete, 69 no node could send it.`,
 			err = render.Fprintf(out.Stdout, "Saved %s\n", render.BackupLine(saved.File, saved.Bytes, saved.Backup, time.Now()))
 		}
 		if f.keep > 0 && err == nil {
-			_, err = backups.Prune(to, cluster, f.keep, now)
+			_, err = backups.Prune(to, cluster, saved.Backup.ClusterID, f.keep, now)
 		}
 		return err
 	}

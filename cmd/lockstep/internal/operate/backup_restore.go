@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/engine"
 	"lockstep/internal/backups"
 	"lockstep/internal/render"
 	"lockstep/internal/settings"
@@ -161,9 +162,10 @@ names and addresses. If the two differ, choose with --members.
 
 The restored cluster is a new one. Old disks cannot join it. Everything that happened after the
 backup is lost, except that fencing tokens continue above all that were ever issued. Locks of the
-backup stay locked until the sessions of their holders would have expired, at least one TTL after
-the start, so that their holders have noticed. Persistent locks, values, policies and rights stay.
-A lease keeps its locks for at least one TTL, too. It can be released, but not extended.
+backup stay locked for as long as their holders may have been promised, counted from the start: for
+a session, its TTL times sessions.lengthening; for a lease, the longest TTL that it has had, and at
+least --keep-leases. A lease can be released, but not extended. Persistent locks, values, policies
+and rights stay.
 
 The new tokens depend on the clock of this machine. They can be too low only if this backup was
 restored before, on a machine whose clock was ahead, and the audit log of that time is not in the
@@ -182,6 +184,7 @@ data directory. Then name the highest token that any resource has seen with --ab
 	_ = cmd.RegisterFlagCompletionFunc("members", cli.OneOf(fromBackup, fromConfig))
 	flags.BoolVar(&f.rename, "rename", false, "allow a backup of a cluster with another name")
 	flags.Uint64Var(&f.above, "above-token", 0, "begin above this fencing `token`")
+	keepLeases := settings.KeepLeasesFlag(flags)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := s.ReadFile(f.config); err != nil {
 			return fmt.Errorf("%w: %w; specify the file with --node-config", cli.ErrConfig, err)
@@ -189,11 +192,12 @@ data directory. Then name the highest token that any resource has seen with --ab
 		if err := s.Validate(); err != nil {
 			return fmt.Errorf("%w: %w", cli.ErrConfig, err)
 		}
+		quiet := slog.New(slog.DiscardHandler)
 		if isNodeRunning(s.Data) {
-			return fmt.Errorf("%w: %w: a node runs on %s, so its data is not lost: %s; to restore the backup anyway, stop all nodes first",
+			return fmt.Errorf("%w: %w: a node runs on %s: %s; to restore the backup, stop all nodes first",
 				errDirectory, disk.ErrNotEmpty, s.Data, replaceHint)
 		}
-		if err := disk.CheckEmpty(s.Data); err != nil { // before a long file is read
+		if err := offline.CheckUnused(s.Data, quiet); err != nil { // before a long file is read
 			return directoryError(err)
 		}
 		_, missing := os.Stat(s.Data)
@@ -215,11 +219,12 @@ data directory. Then name the highest token that any resource has seen with --ab
 				return err
 			}
 		}
-		state.Later = auditlog.LastEpoch(s.AuditDirectory())
+		state.Later, _ = auditlog.LastEntry(s.AuditDirectory())
+		promised := engine.Promises{Lengthening: max(h.Lengthening, int(s.Sessions.Lengthening)), Hold: *keepLeases}
 		begun, err := offline.Create(s.Data, state, epoch.Config{
-			Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), AboveToken: f.above,
+			Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), AboveToken: f.above, Promised: promised,
 			Rand: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
-		}, slog.New(slog.DiscardHandler))
+		}, quiet)
 		if err != nil {
 			return directoryError(err)
 		}
@@ -232,7 +237,7 @@ data directory. Then name the highest token that any resource has seen with --ab
 				Backup    backup.Header `json:"backup"`
 			}{begun, s.Node, s.Data, h})
 		}
-		err = render.Fprintf(out.Stdout, "%s", render.Lines(restoredText(s, h, begun, members)))
+		err = render.Fprintf(out.Stdout, "%s", render.Lines(restoredText(s, h, begun, promised, members)))
 		if err == nil && missing != nil && os.Geteuid() == 0 {
 			err = render.Fprintf(out.Stdout, "\n%s is new and belongs to root. If the node runs as another user: chown -R USER %s\n", s.Data, s.Data)
 		}
@@ -270,12 +275,13 @@ func checkClusterStopped(ctx context.Context, out cli.Output, s *settings.Loaded
 }
 
 // restoredText says what has happened and what to do next.
-func restoredText(s *settings.Loaded, h backup.Header, begun epoch.Begun, members map[string]string) string {
+func restoredText(s *settings.Loaded, h backup.Header, begun epoch.Begun, promised engine.Promises, members map[string]string) string {
 	text := fmt.Sprintf("Restored cluster %s on %s, as it was at %s, to %s.\nIt begins epoch %d with ID %s. Its first fencing token is %d.\n"+
 		"If a resource has seen a higher token, an earlier restore ran with a clock that was ahead. Then empty the directory, and\n"+
 		"restore again with --above-token and that token.\n"+
 		"Certificates and passwords that were revoked after the backup work again: revoke them again.\n\n",
 		s.Cluster, s.Node, h.Saved.UTC().Format("2006-01-02 15:04:05 MST"), s.Data, begun.Epoch, begun.ClusterID, begun.FirstToken)
+	text += begun.Kept.Explain(promised) + "\n"
 	if h.Leases > 0 {
 		text += render.RestoredLeases(h.Leases) + "\n"
 	}

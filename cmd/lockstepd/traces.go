@@ -1,0 +1,39 @@
+//go:build unix
+
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/internal/backups"
+	"lockstep/internal/settings"
+	"lockstep/nodes/disk/auditlog"
+)
+
+// findTraces looks for what an earlier cluster of this name has left beside an empty data directory. It returns the text for
+// nodes.Config.Traces. If form.ignore-before covers the audit log, findTraces moves that log out of the way.
+func findTraces(s *settings.Settings) (string, error) {
+	file, saved, err := backups.NewestOf(s.Backup.Directory, s.Cluster)
+	if err != nil {
+		return "", coded(exits.Config, "backup.directory: %w: a node without data must be able to look for backups of its cluster", err)
+	}
+	_, audited := auditlog.LastEntry(s.AuditDirectory())
+	var found string
+	switch {
+	case saved.After(s.Form.IgnoreBefore):
+		found = "the backup " + file
+	case audited.After(s.Form.IgnoreBefore):
+		found, file = "an audit log in "+s.AuditDirectory(), "FILE"
+	case audited.IsZero():
+		return "", nil
+	default:
+		return "", auditlog.Retire(s.AuditDirectory(), "until-"+audited.UTC().Format("20060102T150405Z"))
+	}
+	latest := time.Unix(max(time.Now().Unix(), saved.Unix(), audited.Unix())+1, 0)
+	return fmt.Sprintf("%s. If the data volumes still exist, start the nodes with them. "+
+		"If all are lost, stop %s and run `lockstep backup restore %s --node-config NODE.yaml` there. "+
+		"To begin without the old locks, values and rights, start all nodes with `--form-ignore-before %s`",
+		found, s.Node, file, latest.UTC().Format(time.RFC3339)), nil
+}

@@ -1,0 +1,33 @@
+package settings
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"lockstep/engine"
+)
+
+// defaultKeepLeases covers the usual extensions of leases, and adds little to the outage that precedes a restore.
+const defaultKeepLeases = time.Minute
+
+// KeepLeasesFlag defines --keep-leases for a command that begins a new epoch. Its value is for engine.Promises.Hold.
+func KeepLeasesFlag(flags *pflag.FlagSet) *time.Duration {
+	v := &hold{duration(defaultKeepLeases)}
+	flags.Var(v, "keep-leases", "keep the locks of old leases for at least this long; give the longest TTL that your programs use")
+	return (*time.Duration)(&v.duration)
+}
+
+// hold is a duration from 0 to engine.MaxHold.
+type hold struct{ duration }
+
+func (v *hold) Set(s string) error {
+	if err := v.duration.Set(s); err != nil {
+		return err
+	}
+	if d := time.Duration(v.duration); d < 0 || d > engine.MaxHold {
+		return fmt.Errorf("%v is outside the range 0 to %v", d, engine.MaxHold)
+	}
+	return nil
+}
