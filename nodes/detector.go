@@ -15,19 +15,25 @@ type answers struct {
 
 // View implements peerrpc.Answers.
 func (a answers) View() *lockstepv1.ViewReply {
-	if d := a.node.detector.Load(); d != nil {
-		return d.View()
+	raft := a.node.raft.Load() // it is set after the detector
+	if raft == nil {
+		return nil
 	}
-	return nil
+	view := a.node.detector.Load().View()
+	view.SlowWriteNs = int64(raft.SlowWrite(slowFor))
+	return view
 }
 
 // detectorOf returns this node's failure detector.
 func (n *Node) detectorOf(raft *raftwire.Raft) *detector.Detector {
 	return detector.New(n.cfg.Node, n.cfg.detector(), raft, detector.Deps{
 		Voters: voters{n}.Voters, Clock: n.deps.Clocks.Mono, Logger: n.deps.Logger,
-		Ask: func(node string, reply func(*lockstepv1.ViewReply)) {
-			view := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_View{View: &lockstepv1.ViewRequest{}}}
-			n.asker.Ask(node, view, func(r *lockstepv1.PeerReply) { reply(r.GetView()) })
-		},
+		Ask: n.askForView,
 	})
+}
+
+// askForView calls reply at most once with the view of another node, and with nil if there is no answer.
+func (n *Node) askForView(node string, reply func(*lockstepv1.ViewReply)) {
+	view := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_View{View: &lockstepv1.ViewRequest{}}}
+	n.asker.Ask(node, view, func(r *lockstepv1.PeerReply) { reply(r.GetView()) })
 }

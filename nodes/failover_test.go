@@ -9,8 +9,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/engine"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/raftwire/memstore"
+	"lockstep/nodes/group/replica"
 	"lockstep/nodes/nodestest"
 	"lockstep/transport/clocks"
 )
@@ -103,4 +105,72 @@ func TestRestartedNodeIsReadyWhenItHasCaughtUp(t *testing.T) {
 		c.Await("it is ready", func() bool { return c.Node(back).Ready() == nil })
 		assert.GreaterOrEqual(t, c.Node(back).Stats().Index, has)
 	})
+}
+
+func TestSlowDisks(t *testing.T) {
+	for name, c := range map[string]struct {
+		// takes has the duration of a write on the leader and on each follower.
+		takes   [3]time.Duration
+		resigns bool
+	}{
+		"the leader's":           {[3]time.Duration{5 * time.Second}, true},
+		"the leader's, a little": {[3]time.Duration{800 * time.Millisecond}, true},
+		"a follower's":           {[3]time.Duration{0, 5 * time.Second}, false},
+		"a majority":             {[3]time.Duration{2 * time.Second, 2 * time.Second}, false},
+		"all":                    {[3]time.Duration{time.Second, 600 * time.Millisecond, 400 * time.Millisecond}, false},
+		"all, very":              {[3]time.Duration{3 * time.Second, 3 * time.Second, 3 * time.Second}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			takes := map[string]*atomic.Int64{}
+			cfg := nodestest.Config{Stores: func(name string) raftwire.Stores {
+				takes[name] = new(atomic.Int64)
+				store := memstore.New()
+				return raftwire.Stores{Log: slowLog{store, takes[name]}, Stable: store, Snapshots: store}
+			}}
+			inCluster(t, cfg, func(t *testing.T, cluster *nodestest.Cluster) {
+				old := cluster.Leader()
+				pass(time.Second)
+				term := cluster.Node(old).Status().GetTerm()
+				for i, name := range append([]string{old}, cluster.Followers()...) {
+					takes[name].Store(int64(c.takes[i]))
+				}
+				network, _ := cluster.Client("someone")
+				for range 10 {
+					began := mono.Now()
+					cluster.Await("an answer through the first leader", func() bool {
+						answer, _ := nodestest.NewCaller(t, cluster.Connect(network, old)).Call(open())
+						return answer.GetSessionOpened() != nil
+					})
+					if c.resigns {
+						assert.Less(t, mono.Since(began), 2*time.Second)
+					}
+				}
+				if c.resigns {
+					term++
+				}
+				assert.Equal(t, term, cluster.Node(cluster.Leader()).Status().GetTerm())
+				assert.Equal(t, c.resigns, cluster.Leader() != old)
+				assert.Equal(t, c.takes[0] > 0, cluster.Node(old).Status().GetSlowWriteNs() > 0)
+				for _, d := range takes {
+					d.Store(0)
+				}
+				pass(10 * time.Second)
+			})
+		})
+	}
+}
+
+// costly makes each entry take 100 ms to apply.
+type costly struct{ nodestest.Notes }
+
+func (*costly) Applied(*engine.Engine, *replica.Applied) { pass(100 * time.Millisecond) }
+
+func TestFewCostlyEntriesCauseASnapshot(t *testing.T) {
+	c := nodestest.Start(t, nodestest.Config{Nodes: 1, Applied: new(costly)}) // in real time, because the replica is locked meanwhile
+	defer c.Stop()
+	g := newGuest(t, c, "someone", c.Leader())
+	for range 6 {
+		g.release(g.acquire("/a"))
+	}
+	c.Await("a snapshot", func() bool { return c.Node("n1").Status().GetSnapshotIndex() > 0 })
 }

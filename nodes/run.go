@@ -58,6 +58,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer loops.Wait()
 	loops.Go(func() { n.tracker.Run(serving, n.electable(raft)) })
 	loops.Go(func() { watcher.Run(serving) })
+	loops.Go(func() { n.watchDisk(serving, raft) })
 	loops.Go(func() { n.followMembers(serving, raft) })
 	loops.Go(func() { n.keepMembers(serving, raft) })
 	n.running.Store(true)

@@ -118,6 +118,7 @@ func status(in *lockstepv1.Status) (out Status) {
 	out.Clients = in.GetClients()
 	out.Requests = in.GetRequests()
 	out.Certificates = certificates(in.GetCertificates())
+	out.SlowWrite = time.Duration(in.GetSlowWriteNs())
 	out.AuditLost = in.GetAuditLost()
 	if list := in.GetDistances(); len(list) > 0 {
 		out.Distances = make([]Distance, len(list))

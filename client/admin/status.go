@@ -65,6 +65,8 @@ type Status struct {
 	Requests uint64 `json:"requests,omitempty"`
 	// Certificates describes the node's certificates. It is nil if the node's network has none.
 	Certificates *Certificates `json:"certificates,omitempty"`
+	// SlowWrite is how long the disk takes for its current write, or took for one of 250 ms or more in the last minute.
+	SlowWrite time.Duration `json:"slow_write_ns,omitempty"`
 	// DiskFree is the number of bytes that can still be written to the disk of the node's data. It is nil if unknown.
 	DiskFree *uint64 `json:"disk_free_bytes,omitempty"`
 	// AuditLost is the number of records that the node's audit log lacks, if it has lost any during the last day.

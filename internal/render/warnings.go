@@ -26,6 +26,10 @@ func (c *Cluster) HealthWarnings() []string {
 		if free := n.Status.DiskFree; free != nil && *free < lowDisk {
 			all = append(all, diskWarning(n.Node, *free))
 		}
+		if took := n.Status.SlowWrite; took > n.Status.HeartbeatTimeout {
+			all = append(all, fmt.Sprintf("the disk of %s is slow: a write took %s within the last minute; find out what else uses the disk, "+
+				"because the node halts at raft.write-deadline", n.Node, span(took)))
+		}
 		if c.Quorum && n.Status.Role == "candidate" && n.Problem == "" {
 			all = append(all, fmt.Sprintf("%s is running, but gets no heartbeats from the leader %s; if this persists, %s",
 				n.Node, c.Leader, checkPorts))

@@ -32,6 +32,7 @@ func TestStatusWarnsInTime(t *testing.T) {
 		},
 		"disk below it": {func(s *admin.Status) { *s.DiskFree = limit - 1 }, "THE NODE WOULD NOT START AGAIN"},
 		"full disk":     {func(s *admin.Status) { *s.DiskFree = 0 }, "the disk of n2 is full; THE NODE"},
+		"slow disk":     {func(s *admin.Status) { s.SlowWrite = 5 * time.Second }, "the disk of n2 is slow: a write took 5"},
 		"audit":         {func(s *admin.Status) { s.AuditLost = 3 }, "the audit log of n2 lacks 3 records"},
 		"far": {
 			func(s *admin.Status) { s.Distances[0].RoundTrip = 800 * time.Millisecond },

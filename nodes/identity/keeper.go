@@ -82,6 +82,8 @@ type Keeper struct {
 	deps Deps
 	// process is a random number that identifies this process.
 	process uint64
+	// saving orders the writes of memories. It is taken while mu is held.
+	saving sync.Mutex
 
 	mu       sync.Mutex
 	record   record

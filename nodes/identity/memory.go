@@ -2,6 +2,7 @@ package identity
 
 import (
 	"fmt"
+	"maps"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/probe"
@@ -81,16 +82,25 @@ func (k *Keeper) Stored(node, disk string) uint64 {
 	return 0
 }
 
-// Save makes changes to this node's memories of other nodes durable.
+// Save makes changes to this node's memories of other nodes durable. It writes without k.mu, which requests and the status need
+// even while the disk is slow.
 func (k *Keeper) Save() {
 	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.unsaved {
-		k.save()
+	if !k.unsaved {
+		k.mu.Unlock()
+		return
 	}
+	memories := maps.Clone(k.memories)
+	k.unsaved = false
+	k.saving.Lock()
+	defer k.saving.Unlock()
+	k.mu.Unlock()
+	save(k.deps.Raft, memoriesKey, memories)
 }
 
 func (k *Keeper) save() {
+	k.saving.Lock()
+	defer k.saving.Unlock()
 	save(k.deps.Raft, memoriesKey, k.memories)
 	k.unsaved = false
 }

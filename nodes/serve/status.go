@@ -42,7 +42,7 @@ func (s *Server) Status() *lockstepv1.Status {
 		Node: s.id.Node, Version: s.id.Version, Cluster: s.id.Cluster,
 		ClusterId: s.cluster.ClusterID(), Waits: s.cluster.NotReadyReason(),
 		Role: raft.State.String(), Term: raft.Term, Leader: s.leader(), Members: s.nodes(),
-		CommitIndex: raft.CommitIndex, SnapshotIndex: raft.SnapshotIndex,
+		CommitIndex: raft.CommitIndex, SnapshotIndex: raft.SnapshotIndex, SlowWriteNs: int64(raft.SlowWrite),
 		Digest: fmt.Sprintf("%016x", digest.Sum), DigestIndex: digest.Index,
 		UptimeNs: int64(s.clocks.Boot()) - s.started, Backups: s.backups.Load(),
 	}

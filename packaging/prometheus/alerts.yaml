@@ -76,6 +76,14 @@ groups:
           summary: 'The disk of {{ $labels.instance }} needs {{ $value | humanizeDuration }} for a write'
           description: 'Every lock operation waits for the disks of a majority. At raft.write-deadline the node halts.'
           runbook: docs/repair.md#alerts
+      - alert: LockstepDiskStalls
+        expr: lockstep_disk_slow_write_seconds > 1
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} has stalled for {{ $value | humanizeDuration }}'
+          description: 'A leader with such a disk resigns if the others are quicker. At raft.write-deadline the node halts.'
+          runbook: docs/repair.md#alerts
       - alert: LockstepDiskFull
         expr: lockstep_disk_free_bytes < 1e9
         for: 1m

@@ -238,6 +238,17 @@ tests:
         exp_samples:
           - labels: '{alertname="LockstepSlowDisk"}'
             value: 1
+  - name: a disk stalls
+    interval: 1m
+    input_series:
+      - series: 'lockstep_disk_slow_write_seconds{job="lockstep",instance="n1"}'
+        values: 0 0 5
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - labels: '{alertname="LockstepDiskStalls"}'
+            value: 1
   - name: a disk is full
     interval: 1m
     input_series:

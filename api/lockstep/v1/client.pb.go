@@ -8998,7 +8998,9 @@ type Status struct {
 	// The time of day at log_time_ns, in nanoseconds since 1970. 0: unknown.
 	LogClockNs int64 `protobuf:"varint,111,opt,name=log_clock_ns,json=logClockNs,proto3" json:"log_clock_ns,omitempty"`
 	// The number of leases that hold or wait. counts_hidden applies.
-	Leases        uint64 `protobuf:"varint,112,opt,name=leases,proto3" json:"leases,omitempty"`
+	Leases uint64 `protobuf:"varint,112,opt,name=leases,proto3" json:"leases,omitempty"`
+	// How long the node's disk takes for its current write, or took for a slow one in the last minute.
+	SlowWriteNs   int64 `protobuf:"varint,113,opt,name=slow_write_ns,json=slowWriteNs,proto3" json:"slow_write_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9281,6 +9283,13 @@ func (x *Status) GetLogClockNs() int64 {
 func (x *Status) GetLeases() uint64 {
 	if x != nil {
 		return x.Leases
+	}
+	return 0
+}
+
+func (x *Status) GetSlowWriteNs() int64 {
+	if x != nil {
+		return x.SlowWriteNs
 	}
 	return 0
 }
@@ -12050,7 +12059,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x12\x12\n" +
 	"\x04lost\x18\x06 \x01(\x04R\x04lost\x12\x19\n" +
 	"\bsince_ns\x18\a \x01(\x03R\asinceNs\"\v\n" +
-	"\tGetStatus\"\xa9\t\n" +
+	"\tGetStatus\"\xcd\t\n" +
 	"\x06Status\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -12092,7 +12101,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x14heartbeat_timeout_ns\x18n \x01(\x03R\x12heartbeatTimeoutNs\x12 \n" +
 	"\flog_clock_ns\x18o \x01(\x03R\n" +
 	"logClockNs\x12\x16\n" +
-	"\x06leases\x18p \x01(\x04R\x06leasesB\f\n" +
+	"\x06leases\x18p \x01(\x04R\x06leases\x12\"\n" +
+	"\rslow_write_ns\x18q \x01(\x03R\vslowWriteNsB\f\n" +
 	"\n" +
 	"_disk_free\"B\n" +
 	"\bDistance\x12\x12\n" +

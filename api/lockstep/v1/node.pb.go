@@ -643,8 +643,10 @@ type ViewReply struct {
 	// The leader of that term no longer answers the responding node.
 	MissesLeader bool `protobuf:"varint,3,opt,name=misses_leader,json=missesLeader,proto3" json:"misses_leader,omitempty"`
 	// The last entry of the responding node's log.
-	LastTerm      uint64 `protobuf:"varint,4,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
-	LastIndex     uint64 `protobuf:"varint,5,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
+	LastTerm  uint64 `protobuf:"varint,4,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
+	LastIndex uint64 `protobuf:"varint,5,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
+	// How long the responding node's disk takes for its current write, or took for a slow one in the last seconds.
+	SlowWriteNs   int64 `protobuf:"varint,6,opt,name=slow_write_ns,json=slowWriteNs,proto3" json:"slow_write_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -714,6 +716,13 @@ func (x *ViewReply) GetLastIndex() uint64 {
 	return 0
 }
 
+func (x *ViewReply) GetSlowWriteNs() int64 {
+	if x != nil {
+		return x.SlowWriteNs
+	}
+	return 0
+}
+
 var File_lockstep_v1_node_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_node_proto_rawDesc = "" +
@@ -751,14 +760,15 @@ const file_lockstep_v1_node_proto_rawDesc = "" +
 	"\x0eAbilitiesReply\x12.\n" +
 	"\x13max_cluster_version\x18\x01 \x01(\rR\x11maxClusterVersion\x12=\n" +
 	"\fcertificates\x18\x02 \x01(\v2\x19.lockstep.v1.CertificatesR\fcertificates\"\r\n" +
-	"\vViewRequest\"\x96\x01\n" +
+	"\vViewRequest\"\xba\x01\n" +
 	"\tViewReply\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05leads\x18\x02 \x01(\bR\x05leads\x12#\n" +
 	"\rmisses_leader\x18\x03 \x01(\bR\fmissesLeader\x12\x1b\n" +
 	"\tlast_term\x18\x04 \x01(\x04R\blastTerm\x12\x1d\n" +
 	"\n" +
-	"last_index\x18\x05 \x01(\x04R\tlastIndexB%Z#lockstep/api/lockstep/v1;lockstepv1b\x06proto3"
+	"last_index\x18\x05 \x01(\x04R\tlastIndex\x12\"\n" +
+	"\rslow_write_ns\x18\x06 \x01(\x03R\vslowWriteNsB%Z#lockstep/api/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
 	file_lockstep_v1_node_proto_rawDescOnce sync.Once

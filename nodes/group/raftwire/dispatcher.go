@@ -27,6 +27,8 @@ type dispatcher struct {
 	timeouts  queueTimeouts
 
 	voters voters
+	// announce, if not nil, sees each append before it waits for Raft.
+	announce func(*raft.AppendEntriesRequest)
 	// pulse is the channel of Raft.Pulse.
 	pulse chan struct{}
 
@@ -40,7 +42,11 @@ type dispatcher struct {
 // waits for a response. Without this bound, a node whose Raft is stuck in a write or an
 // installation would collect requests that the senders have given up, and would act on all of them
 // when it resumes.
-type queueTimeouts struct{ call, appends, install time.Duration }
+type queueTimeouts struct {
+	call, appends, install time.Duration
+	// disk is how long a heartbeat waits for a write to the log; see handHeartbeat.
+	disk time.Duration
+}
 
 func (p queueTimeouts) of(request any) time.Duration {
 	if a, ok := request.(*raft.AppendEntriesRequest); ok && !isHeartbeat(a) {
@@ -56,11 +62,18 @@ var errLate = errors.New("raftwire: Raft did not take the request in time")
 // belongs to the stream: if the stream ends before Raft takes the request, the request is dropped.
 func (g *dispatcher) pass(ctx context.Context, request any, answers chan raft.RPCResponse) (raft.RPCResponse, error) {
 	until := g.clock.Now().Add(g.timeouts.of(request))
+	a, isAppend := request.(*raft.AppendEntriesRequest)
+	if isAppend && g.announce != nil {
+		g.announce(a)
+	}
 	g.passing.RLock()
 	defer g.passing.RUnlock()
-	a, isAppend := request.(*raft.AppendEntriesRequest)
 	var proven uint64
+	hand := g.hand
 	if isAppend {
+		if isHeartbeat(a) { // before trim, after which other appends can look the same
+			hand = g.handHeartbeat
+		}
 		proven = a.PrevLogEntry + uint64(len(a.Entries))
 		g.trim(a)
 	} else {
@@ -69,7 +82,7 @@ func (g *dispatcher) pass(ctx context.Context, request any, answers chan raft.RP
 		}
 		g.voters.admit(request)
 	}
-	answer, err := g.hand(ctx, until, raft.RPC{Command: request, RespChan: answers}, answers)
+	answer, err := hand(ctx, until, raft.RPC{Command: request, RespChan: answers}, answers)
 	if isAppend && err == nil {
 		if r, ok := answer.Response.(*raft.AppendEntriesResponse); ok && r.Success {
 			g.repeats.progress(proven)

@@ -23,6 +23,7 @@ type fsm struct {
 	snapshots *snapshotStore
 	tracing   *tracing.Recorder
 	applied   atomic.Uint64
+	work      replayWork
 	// agreed is called with the index of each configuration that is committed.
 	agreed func(index uint64)
 }
@@ -39,7 +40,9 @@ func (f *fsm) Apply(e *raft.Log) any {
 	if m, timed := f.machine.(Timed); timed {
 		m.ProposedAt(proposedAt(e.Extensions))
 	}
+	began := f.guard.clock.Now()
 	response := f.machine.Apply(e.Index, e.Term, e.Data)
+	f.work.applied(f.guard.clock.Since(began))
 	f.tracing.Note(tracing.Applied, e.Index, e.Index)
 	f.applied.Store(e.Index)
 	return applied{term: e.Term, response: response}
@@ -56,6 +59,7 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 // installed snapshot, Raft calls Snapshot again and again, because it mistakes an empty log for an
 // endlessly long one.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
+	f.work.applying = 0
 	if f.applied.Load() <= f.snapshots.newest().index {
 		return nil, raft.ErrNothingNewToSnapshot
 	}
@@ -63,7 +67,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	return fsmImage{image}, nil
+	return fsmImage{f, image}, nil
 }
 
 // Restore replaces the state. If that fails, the state is neither the old nor the new one, so the
@@ -82,11 +86,17 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	return nil
 }
 
-type fsmImage struct{ image Image }
+type fsmImage struct {
+	fsm   *fsm
+	image Image
+}
 
 // Persist writes the image to sink, which snapshotStore created and which knows the snapshot's
 // position.
 func (s fsmImage) Persist(sink raft.SnapshotSink) error {
+	clock := s.fsm.guard.clock
+	began := clock.Now()
+	defer func() { s.fsm.work.writing.Store(int64(clock.Since(began))) }()
 	at := sink.(*snapshotSink).at
 	if err := WriteImage(sink, at.index, at.term, s.image); err != nil {
 		sink.Cancel()

@@ -3,6 +3,7 @@ package raftwire
 import (
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -31,12 +32,17 @@ type logStore struct {
 	early  atomic.Pointer[earlyWrite]
 	writer transport.WorkerPool
 
+	times writeTimes
+	// overdue receives a value when a write has lasted for overdueAfter.
+	overdue      chan struct{}
+	overdueAfter time.Duration
+
 	bytes   atomic.Uint64
 	changed notifier
 }
 
 func newLogStore(inner raft.LogStore, g *guard) *logStore {
-	return &logStore{inner: inner, guard: g}
+	return &logStore{inner: inner, guard: g, overdue: make(chan struct{}, 1), overdueAfter: g.deadline}
 }
 
 // IsMonotonic reports whether the wrapped store forbids gaps. If it does, Raft must empty the store
@@ -135,7 +141,11 @@ func (s *logStore) write(entries []*raft.Log) {
 		pointers[i] = &sealed[i]
 	}
 	watch := s.guard.watch("writing to the log store")
+	s.times.begin(s.guard.clock.Now())
+	overdue := s.guard.clock.AfterFunc(s.overdueAfter, func() { wake(s.overdue) })
 	err := s.inner.StoreLogs(pointers)
+	overdue.Stop()
+	s.times.end(s.guard.clock.Now())
 	watch.Stop()
 	if err != nil {
 		probe.Reached(probe.RaftStoreFailed)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -23,6 +24,8 @@ type Raft struct {
 	transfers *transfers
 	pending   pending
 	changes   chan struct{}
+	// announced is nil unless a new leader was heard of while the disk was slow.
+	announced atomic.Pointer[announcement]
 	// settled receives a value after the members have changed.
 	settled chan struct{}
 	// stopped ends the goroutine that reads Raft's observations.
@@ -43,7 +46,7 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 	g := &guard{clock: deps.Clocks.Mono, deadline: cfg.WriteDeadline, halt: deps.Halt}
 	r := &Raft{
 		cfg: cfg, deps: deps,
-		fsm:       &fsm{machine: deps.Machine, guard: g, tracing: deps.Tracing},
+		fsm:       &fsm{machine: deps.Machine, guard: g, tracing: deps.Tracing, work: replayWork{due: make(chan struct{}, 1)}},
 		log:       newLogStore(deps.Stores.Log, g),
 		transfers: &transfers{clock: deps.Clocks.Mono, bound: cfg.TransferBound, guard: g},
 		changes:   make(chan struct{}, 1),
@@ -52,6 +55,7 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 		pending:   pending{ended: make(chan struct{})},
 	}
 	r.log.tracing = deps.Tracing
+	r.log.overdueAfter = cfg.HeartbeatTimeout
 	var err error
 	r.stable, err = openStable(deps.Stores.Stable, g)
 	if err != nil {
@@ -76,8 +80,9 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 	r.transport = newTransport(cfg, deps, &dispatcher{
 		consumer: make(chan raft.RPC), log: r.log, snapshots: r.snapshots, stable: r.stable, guard: g,
 		clock:    deps.Clocks.Mono,
+		announce: r.announce,
 		pulse:    make(chan struct{}, 1),
-		timeouts: queueTimeouts{call: cfg.CallTimeout, appends: cfg.AppendTimeout, install: cfg.RestoreTimeout},
+		timeouts: queueTimeouts{call: cfg.CallTimeout, appends: cfg.AppendTimeout, install: cfg.RestoreTimeout, disk: cfg.LeaderLease / 4},
 		repeats:  repeats{bound: cfg.MaxInstalls},
 	})
 	r.raft, err = raft.NewRaft(cfg.raft(deps), r.fsm, r.log, r.stable, r.snapshots, r.transport)
@@ -88,6 +93,7 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 	r.log.changes.running.Store(r.raft)
 	r.transport.dispatcher.voters.raft.Store(r.raft)
 	r.observe()
+	go r.snapshotWhenDue()
 	return r, nil
 }
 
@@ -152,14 +158,19 @@ func (r *Raft) observe() {
 						r.deps.Logger.Info("leader changed", "leader", leader, "term", r.Term())
 					}
 				}
-				wake(r.changes)
-				wake(r.transport.dispatcher.pulse)
-				r.log.changed.notify()
+				r.leaderChanged()
 			case <-r.stopped:
 				return
 			}
 		}
 	}()
+}
+
+// leaderChanged wakes the goroutines that wait for a change of Leading or Leader.
+func (r *Raft) leaderChanged() {
+	wake(r.changes)
+	wake(r.transport.dispatcher.pulse)
+	r.log.changed.notify()
 }
 
 // wake sends a value on a channel unless one is waiting there.
@@ -175,13 +186,13 @@ func (r *Raft) Term() uint64 { return r.raft.CurrentTerm() }
 
 // Leading reports whether Raft considers this node the leader. This is only a hint: see package
 // leadership.
-func (r *Raft) Leading() bool { return r.raft.State() == raft.Leader }
+func (r *Raft) Leading() bool { return r.state() == Leader }
 
 // Leader returns the node that this node considers the leader, or "" if it knows of no leader. The
 // address is empty if the latest configuration does not contain the leader.
 func (r *Raft) Leader() (node, address string) {
-	_, id := r.raft.LeaderWithID()
-	if id == "" || r.raft.State() == raft.Candidate { // rule U13
+	id := r.leaderID()
+	if id == "" {
 		return "", ""
 	}
 	for _, s := range r.raft.GetConfiguration().Configuration().Servers { // each request asks, so this copies no members

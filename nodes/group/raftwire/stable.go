@@ -32,6 +32,7 @@ type stableStore struct {
 	guard *guard
 	// beforeTerm, if not nil, is called before a term is written.
 	beforeTerm func()
+	times      writeTimes
 
 	mu     sync.Mutex
 	term   uint64
@@ -139,7 +140,9 @@ func (s *stableStore) Set(key, value []byte) error {
 // save writes a value. The value is durable when save returns.
 func (s *stableStore) save(key string, data []byte) {
 	watch := s.guard.watch("writing to the stable store")
+	s.times.begin(s.guard.clock.Now())
 	err := s.inner.Set([]byte(key), sealValue(key, data))
+	s.times.end(s.guard.clock.Now())
 	watch.Stop()
 	if err != nil {
 		s.guard.failed("stable store: writing %s: %w", key, err)

@@ -2,6 +2,7 @@ package raftwire
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -18,6 +19,8 @@ type Stats struct {
 	Installs, InstallsDrained uint64
 	// LogBytes counts the bytes that were written to the log.
 	LogBytes uint64
+	// SlowWrite is Raft.SlowWrite for the last minute.
+	SlowWrite time.Duration
 	// Malformed counts streams that were closed because another node sent malformed data.
 	Malformed uint64
 }
@@ -26,7 +29,7 @@ type Stats struct {
 func (r *Raft) Stats() Stats {
 	first, _ := r.log.inner.FirstIndex() // the store may be closed already, which is not a reason to halt
 	return Stats{
-		State:           stateOf(r.raft.State()),
+		State:           r.state(),
 		Term:            r.Term(),
 		FirstIndex:      first,
 		LastIndex:       r.raft.LastIndex(),
@@ -35,6 +38,7 @@ func (r *Raft) Stats() Stats {
 		Installs:        r.transport.counts.installs.Load(),
 		InstallsDrained: r.transport.counts.drained.Load(),
 		LogBytes:        r.log.bytes.Load(),
+		SlowWrite:       r.SlowWrite(time.Minute),
 		Malformed:       r.transport.counts.garbage.Load(),
 	}
 }
@@ -82,5 +86,5 @@ type Status struct {
 
 // Status returns the node's status. Unlike Stats, it never waits for a store.
 func (r *Raft) Status() Status {
-	return Status{State: stateOf(r.raft.State()), Term: r.Term(), SnapshotIndex: r.snapshots.newest().index}
+	return Status{State: r.state(), Term: r.Term(), SnapshotIndex: r.snapshots.newest().index}
 }

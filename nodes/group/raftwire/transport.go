@@ -42,6 +42,8 @@ type Transport struct {
 	heartbeats   heartbeatSchedule
 	// transferring counts the running calls of Raft.Transfer. No pipeline begins to idle during one.
 	transferring atomic.Int64
+	// resigned is the last term for which Raft.Resign was called, or 0.
+	resigned atomic.Uint64
 	// life is canceled by Close.
 	life context.Context
 	end  context.CancelFunc
@@ -83,6 +85,9 @@ func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 func (t *Transport) AppendEntries(
 	id raft.ServerID, _ raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
 ) error {
+	if t.hasResigned(request.Term) {
+		return errResigned
+	}
 	encode := func(dst []byte) []byte { return encodeAppend(dst, request) }
 	if isHeartbeat(request) {
 		t.awaitBeat(string(id))
@@ -164,6 +169,9 @@ func (t *Transport) TimeoutNow(
 func (t *Transport) InstallSnapshot(
 	id raft.ServerID, _ raft.ServerAddress, request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
+	if t.hasResigned(request.Term) {
+		return errResigned
+	}
 	out, err := t.open(string(id), transport.PurposeBulk, t.cfg.CallTimeout)
 	if err != nil {
 		return err

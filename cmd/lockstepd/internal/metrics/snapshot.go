@@ -51,6 +51,8 @@ func (r *reading) report(metric func(name string, kind Kind, help string, labels
 	counter("lockstep_watches_dropped_total", "watches that this node ended because their clients read too slowly", float64(s.Watches.TooSlow))
 	counter("lockstep_log_written_bytes_total", "bytes of entries written to the log on disk", float64(s.Raft.LogBytes))
 	counter("lockstep_snapshots_received_total", "snapshots that this node received because it was far behind", float64(s.Raft.Installs))
+	gauge("lockstep_disk_slow_write_seconds",
+		"how long the disk takes for its current write, or took for one of 250 ms or more in the last minute", s.Raft.SlowWrite.Seconds())
 	free := metric("lockstep_disk_free_bytes", Gauge, "bytes that can still be written to the file system of the data directory")
 	if r.free != nil {
 		free(float64(*r.free))

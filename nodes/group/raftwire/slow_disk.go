@@ -1,0 +1,135 @@
+package raftwire
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Raft's main loop waits for the disk, and meanwhile it cannot hand the leadership over, answer a heartbeat or learn of a new leader.
+// This file does all three without it (rule U16).
+
+// slowWrite is the duration from which a write is remembered.
+const slowWrite = 250 * time.Millisecond
+
+// writeTimes measures the writes to one store, which happen one at a time.
+type writeTimes struct {
+	mu sync.Mutex
+	// began is zero unless a write is under way.
+	began time.Time
+	// slow is the duration of the last slow write, and slowAt its end.
+	slow   time.Duration
+	slowAt time.Time
+}
+
+func (w *writeTimes) begin(now time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.began = now
+}
+
+func (w *writeTimes) end(now time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if took := now.Sub(w.began); took >= slowWrite {
+		w.slow, w.slowAt = took, now
+	}
+	w.began = time.Time{}
+}
+
+func (w *writeTimes) slowest(now time.Time, within time.Duration) (took time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.began.IsZero() {
+		took = now.Sub(w.began)
+	}
+	if now.Sub(w.slowAt) < within {
+		took = max(took, w.slow)
+	}
+	return took
+}
+
+// SlowWrite returns the age of the write that is under way, or the duration of the last write that took 250 ms or more and ended
+// within the given time, whichever is longer. It never waits for the disk.
+func (r *Raft) SlowWrite(within time.Duration) time.Duration {
+	now := r.deps.Clocks.Mono.Now()
+	return max(r.log.times.slowest(now, within), r.stable.times.slowest(now, within))
+}
+
+// Overdue returns a channel that receives a value when a write to the log has lasted for a HeartbeatTimeout.
+func (r *Raft) Overdue() <-chan struct{} { return r.log.overdue }
+
+var errResigned = errors.New("raftwire: this node has resigned as leader")
+
+// Resign ends this node's leadership of a term without touching its disk. The node drops all its further requests of that term, as
+// a broken network might. So the others elect a new leader, and Raft steps down when its main loop continues.
+func (r *Raft) Resign(term uint64) {
+	r.transport.resigned.Store(term)
+	r.leaderChanged()
+}
+
+// hasResigned reports whether Resign was called for a term.
+func (t *Transport) hasResigned(term uint64) bool { return term != 0 && t.resigned.Load() == term }
+
+// state returns the node's role. A leader that has resigned is a follower.
+func (r *Raft) state() State {
+	state := stateOf(r.raft.State())
+	if state == Leader && r.transport.hasResigned(r.Term()) {
+		return Follower
+	}
+	return state
+}
+
+// handHeartbeat is like hand, but answers for a Raft that is busy with a write to the log. Otherwise the leader would lose its lease
+// to slow followers, and so would each successor. The response to a heartbeat confirms no entry.
+func (g *dispatcher) handHeartbeat(
+	ctx context.Context, until time.Time, rpc raft.RPC, answers chan raft.RPCResponse,
+) (raft.RPCResponse, error) {
+	if soon := g.clock.Now().Add(g.timeouts.disk); soon.Before(until) {
+		answer, err := g.hand(ctx, soon, rpc, answers)
+		if !errors.Is(err, errLate) {
+			return answer, err
+		}
+	}
+	running, term := g.voters.raft.Load(), rpc.Command.(*raft.AppendEntriesRequest).Term
+	if running != nil && running.CurrentTerm() == term && g.log.times.slowest(g.clock.Now(), 0) > 0 {
+		return raft.RPCResponse{Response: &raft.AppendEntriesResponse{Term: term, Success: true}}, nil
+	}
+	return g.hand(ctx, until, rpc, answers)
+}
+
+// announcement says that a node has claimed to lead a term that Raft has not stored yet.
+type announcement struct {
+	leader raft.ServerID
+	term   uint64
+	at     time.Time
+}
+
+// announce notes the sender of an append that has to wait for a slow disk, so that this node can relay to it meanwhile.
+func (r *Raft) announce(request *raft.AppendEntriesRequest) {
+	running := r.log.changes.running.Load()
+	if running == nil || request.Term <= running.CurrentTerm() || r.SlowWrite(r.cfg.WriteDeadline) < slowWrite {
+		return
+	}
+	r.announced.Store(&announcement{raft.ServerID(request.ID), request.Term, r.deps.Clocks.Mono.Now()})
+	r.leaderChanged()
+}
+
+// leaderID returns the node that this one considers the leader, or "".
+func (r *Raft) leaderID() raft.ServerID {
+	// A leader repeats an unanswered heartbeat after CallTimeout.
+	if a := r.announced.Load(); a != nil && a.term > r.Term() && r.deps.Clocks.Mono.Since(a.at) < 2*r.cfg.CallTimeout {
+		return a.leader
+	}
+	_, id := r.raft.LeaderWithID()
+	if r.raft.State() == raft.Candidate { // rule U13
+		return ""
+	}
+	if r.transport.hasResigned(r.Term()) {
+		return ""
+	}
+	return id
+}
