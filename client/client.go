@@ -16,6 +16,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
+	"lockstep/transport"
 )
 
 // Client keeps the connections to one cluster. It is safe for concurrent use.
@@ -259,6 +260,7 @@ func (c *Client) noteWelcome(w *lockstepv1.Welcome) error {
 	if w.GetProblem() == nil {
 		if len(w.GetMembers()) > 0 || len(c.members) == 0 { // a node that has just started may know nobody
 			c.leader, c.members = w.GetLeader(), w.GetMembers()
+			c.prefetchLocked()
 		}
 		// A node that joins hears of the leader before it gets the list of members.
 		if slices.ContainsFunc(w.GetMembers(), func(m *lockstepv1.Member) bool { return m.GetNode() == w.GetLeader().GetNode() }) {
@@ -342,6 +344,19 @@ func (c *Client) candidates(avoid string) []string {
 		return others
 	}
 	return addresses
+}
+
+// prefetchLocked lets the network look up all names that the client may need after a failure.
+func (c *Client) prefetchLocked() {
+	network, can := c.deps.Network.(transport.Prefetcher)
+	if !can {
+		return
+	}
+	addresses := slices.Clone(c.endpoints)
+	for _, m := range c.members {
+		addresses = append(addresses, m.GetAddress())
+	}
+	network.Prefetch(addresses)
 }
 
 // known returns the endpoints that the client uses now.

@@ -16,6 +16,7 @@ import (
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/identity"
+	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
 
@@ -152,6 +153,9 @@ func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) {
 			if at := now[n.cfg.Node]; at != "" && at != n.cfg.Address && !isWildcard(n.cfg.Address) {
 				n.deps.Logger.Warn("the cluster expects this node at another address: start it there, or run `lockstep members set-address`",
 					"expected", at, "advertised", n.cfg.Address)
+			}
+			if network, can := n.deps.Network.(transport.Prefetcher); can {
+				network.Prefetch(slices.Sorted(maps.Values(now)))
 			}
 			known = now
 		}

@@ -111,3 +111,9 @@ type Peer struct {
 	Serial string
 	Issued time.Time
 }
+
+// Prefetcher is a Network that looks up names before they are dialed, so that a failover does not depend on the DNS.
+type Prefetcher interface {
+	// Prefetch replaces the addresses that may be dialed later. It does not block.
+	Prefetch(addresses []string)
+}

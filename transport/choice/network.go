@@ -44,9 +44,13 @@ type Network struct {
 	*secure.Authenticator
 	quic *quic.Network
 	tcp  *tcp.Network
+	names *race.Cache
 }
 
-var _ transport.Network = (*Network)(nil)
+var (
+_ transport.Network = (*Network)(nil)
+_ transport.Prefetcher = (*Network)(nil)
+)
 
 // New returns a Network. It opens no socket before it is used.
 func New(cfg Config, deps Deps) (*Network, error) {
@@ -61,16 +65,23 @@ func New(cfg Config, deps Deps) (*Network, error) {
 		deps.Resolver = net.DefaultResolver
 	}
 	clock := clockwork.NewRealClock()
-	overUDP, udpErr := quic.New(cfg.QUIC, quic.Deps{Sockets: deps.UDP, Auth: deps.Auth, Resolver: deps.Resolver})
+	names := race.NewCache(deps.Resolver, clock)
+	overUDP, udpErr := quic.New(cfg.QUIC, quic.Deps{Sockets: deps.UDP, Auth: deps.Auth, Resolver: names})
 	overTCP, tcpErr := tcp.New(cfg.TCP, tcp.Deps{
-		Sockets: notifyingSockets{deps.TCP}, Security: tcp.TLS(deps.Auth), Clock: clock, Resolver: deps.Resolver, Full: deps.Full,
+		Sockets: notifyingSockets{deps.TCP}, Security: tcp.TLS(deps.Auth), Clock: clock, Resolver: names, Full: deps.Full,
 	})
 	if err := errors.Join(cfg.Dial.Validate(), udpErr, tcpErr); err != nil {
 		return nil, err
 	}
 	d := newDialer(cfg.Dial, deps.Auth.Credentials().Node != "", overUDP, overTCP)
-	return &Network{dialer: d, Authenticator: deps.Auth, quic: overUDP, tcp: overTCP}, nil
+	return &Network{dialer: d, Authenticator: deps.Auth, quic: overUDP, tcp: overTCP, names: names}, nil
 }
 
 // Close closes every connection and every socket. It notifies the peers.
-func (n *Network) Close() error { return errors.Join(n.tcp.Close(), n.quic.Close()) }
+func (n *Network) Close() error {
+	n.names.Close()
+	return errors.Join(n.tcp.Close(), n.quic.Close())
+}
+
+// Prefetch implements transport.Prefetcher.
+func (n *Network) Prefetch(addresses []string) { n.names.Keep(addresses) }

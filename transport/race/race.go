@@ -106,7 +106,6 @@ func (r *race) run(ctx context.Context, host string) (transport.Conn, error) {
 // lookUp asks for the addresses of both families at the same time, because some DNS servers leave requests
 // for IPv6 addresses unanswered.
 func (r *race) lookUp(ctx context.Context, host string) {
-	families := []string{"ip4", "ip6"}
 	r.found = make(chan lookup, len(families))
 	r.results = make(chan attempt)
 	r.looking = len(families)
@@ -128,18 +127,18 @@ func (r *race) add(l lookup) {
 		return
 	}
 	rand.Shuffle(len(l.ips), func(i, j int) { l.ips[i], l.ips[j] = l.ips[j], l.ips[i] })
-	var families [2][]netip.Addr
+	var byFamily [2][]netip.Addr
 	for _, ip := range append(r.ready, l.ips...) {
 		ip = ip.Unmap()
 		if ip.Is4() {
-			families[0] = append(families[0], ip)
+			byFamily[0] = append(byFamily[0], ip)
 		} else {
-			families[1] = append(families[1], ip)
+			byFamily[1] = append(byFamily[1], ip)
 		}
 	}
 	r.ready = nil
-	for i := range max(len(families[0]), len(families[1])) {
-		for _, ips := range families {
+	for i := range max(len(byFamily[0]), len(byFamily[1])) {
+		for _, ips := range byFamily {
 			if i < len(ips) && !slices.Contains(r.ready, ips[i]) {
 				r.ready = append(r.ready, ips[i])
 			}

@@ -13,7 +13,7 @@ from typing import Any
 from . import _background
 from ._config import Config
 from ._errors import ConfigError, Unavailable, refusal
-from ._files import split_address
+from ._names import Name
 
 Json = dict[str, Any]
 
@@ -36,13 +36,13 @@ def load_tls(config: Config) -> ssl.SSLContext:
     return tls
 
 
-async def connect(address: str, tls: ssl.SSLContext, password: str, seconds: float) -> Connection:
+async def connect(name: Name, tls: ssl.SSLContext, password: str, seconds: float) -> Connection:
     dialed: Future[socket.socket] = Future()
 
     def dial() -> None:
         with suppress(InvalidStateError):  # the caller has given up
             try:
-                dialed.set_result(socket.create_connection(split_address(address), seconds))
+                dialed.set_result(name.dial(seconds))
             except Exception as error:
                 dialed.set_exception(error)
 

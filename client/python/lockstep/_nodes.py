@@ -17,6 +17,7 @@ from ._clock import Stopwatch
 from ._config import Config
 from ._errors import ConfigError, Unavailable
 from ._http import Connection, Json, connect, load_tls
+from ._names import Name
 
 RPC_TIMEOUT = 3.0
 # A frozen node is as silent as a long queue. So the client probes each node at which requests wait. It notices the silence within 4 s,
@@ -33,7 +34,7 @@ _MAX_IDLE = 32
 
 class _Node:
     def __init__(self, address: str) -> None:
-        self.address = address
+        self.address, self.name = address, Name(address)
         self.idle: list[Connection] = []
         self._timer: asyncio.TimerHandle | None = None
         self.failed_at = self.silent_at = self.status_at = -math.inf
@@ -170,7 +171,7 @@ class Nodes:
         if connection is None:
             with suppress(ConfigError):  # somebody is renewing the files
                 self._tls = load_tls(self._config)
-            connection = await connect(node.address, self._tls, self._config.password, RPC_TIMEOUT)
+            connection = await connect(node.name, self._tls, self._config.password, RPC_TIMEOUT)
         elif monotonic() - node.status_at < status_lasts:
             return connection
         try:
@@ -189,6 +190,8 @@ class Nodes:
         self._leader = source.address if status.get("serving") else (status.get("leader") or {}).get("address", "")
         if members := [member["address"] for member in status.get("members", [])]:
             self._all = {address: self._all.get(address) or _Node(address) for address in (*self._config.endpoints, *members)}
+        for node in self._all.values():
+            node.name.prefetch()
 
 
 def _is_busy(error: BaseException) -> bool:

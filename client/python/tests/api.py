@@ -169,6 +169,24 @@ lockstep._background.loop().call_soon_threadsafe(gc.collect)
 lockstep.lock(path).acquire()
 """)
 
+    def test_last_good_addresses_outlive_the_dns(self) -> None:
+        self.program("""
+import socket, time
+from lockstep._names import Name
+server, real = socket.create_server(("127.0.0.1", 0)), socket.getaddrinfo
+def dns(answer):
+    socket.getaddrinfo = lambda host, *args, **options: real(answer() if host == "n1.test" else host, *args, **options)
+def fail():
+    raise socket.gaierror()
+dns(lambda: "127.0.0.1")
+name = Name(f"n1.test:{server.getsockname()[1]}")
+name.prefetch()
+name._lookup.result()
+for answer in fail, lambda: time.sleep(30) or os._exit(1):
+    dns(answer)
+    name.dial(10).close()
+""")
+
     def test_fork(self) -> None:
         self.program("""
 with lockstep.lock(path) as grant:

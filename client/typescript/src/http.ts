@@ -6,6 +6,7 @@ import { createSecureContext, type SecureContext } from "node:tls";
 import type { Config } from "./config.js";
 import { ConfigError, DeniedError, ExhaustedError, NotAcquiredError, RefusedError, UnavailableError } from "./errors.js";
 import { read, splitAddress } from "./files.js";
+import { Name } from "./names.js";
 
 const SERVER_NAME = "node.lockstep.internal";
 const MAX_ANSWER = 1 << 20;
@@ -26,6 +27,7 @@ export function loadTLS({ ca, cert, key }: Config): SecureContext {
 
 /** The connections to one node. */
 export class Connections {
+  readonly name: Name;
   readonly #address: string;
   readonly #headers: Record<string, string> = { "User-Agent": "lockstep-node", "Content-Type": "application/json" };
   readonly #agent = new Agent({
@@ -40,6 +42,8 @@ export class Connections {
 
   constructor(address: string, password: string) {
     this.#address = address;
+    this.name = new Name(address);
+    this.#agent.options.lookup = this.name.lookup;
     if (password) this.#headers.Authorization = `Bearer ${password}`;
   }
 

@@ -177,6 +177,7 @@ export class Nodes {
     this.#term = Math.max(this.#term, Number(status.term ?? 0));
     this.#leader = status.serving ? node.address : status.leader?.address;
     if (status.members?.length) this.#know(status.members.map((member) => member.address));
+    for (const other of this.#all) other.connections.name.prefetch();
   }
 
   #know(members: string[]): void {

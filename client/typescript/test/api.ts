@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import dns from "node:dns";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client, lock, LockLostError, lossIn, NotAcquiredError, RefusedError, UnavailableError } from "lockstep-client";
@@ -105,4 +106,17 @@ test("a signal withdraws the request", async () => {
   await grant.release();
   assert(await free(grant.path));
   assert.equal(process.listenerCount("SIGINT"), 0);
+});
+
+test("the last good addresses outlive the DNS", async (t) => {
+  const { Name } = await import(new URL("node_modules/lockstep-client/dist/names.js", import.meta.url).href);
+  const [name, good] = [new Name("n1.test:7411"), [{ address: "10.0.0.1", family: 4 }]];
+  let answer = (): Promise<unknown> => Promise.resolve(good);
+  t.mock.method(dns.promises, "lookup", () => answer());
+  name.prefetch();
+  await sleep(1);
+  for (answer of [() => Promise.reject(new Error("no DNS")), () => new Promise(() => {})]) {
+    const found = await new Promise((resolve) => name.lookup("n1.test", { all: true }, (_: unknown, all: unknown) => resolve(all)));
+    assert.deepEqual(found, good);
+  }
 });
