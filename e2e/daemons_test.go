@@ -190,3 +190,24 @@ func freesAfterALateSuccess(t *testing.T, c *harness.Cluster) {
 	code, out := c.Run(t, "lock", "/cli/late", "--try", "--", "true")
 	assert.Zero(t, code, out)
 }
+
+// `timeout -s KILL` sends its signal to lockstep's whole process group, which the daemon has left.
+func TestDaemonDiesWithTheProcessGroup(t *testing.T) {
+	testenv.Slow(t, "waits for sessions to expire")
+	testenv.Program(t, "setsid")
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	for _, sig := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP} {
+		server := c.CLI(t, "elect", "/server", "--ttl", "4s", "--", "sh", "-c",
+			`setsid sh -c 'sleep 600 >&- 2>&- & echo daemon $!'; echo first $$; sleep 600`)
+		daemon := strings.TrimSpace(server.Line(t, "daemon "))
+		first, err := strconv.Atoi(strings.TrimSpace(server.Line(t, "first ")))
+		require.NoError(t, err)
+		group, err := syscall.Getpgid(first)
+		require.NoError(t, err)
+		require.NotEqual(t, syscall.Getpgrp(), group)
+		require.NoError(t, syscall.Kill(-group, sig))
+		code, out := c.Run(t, "lock", "/server", "--", "sh", "-c", noneRuns, "sh", daemon)
+		assert.Zero(t, code, "%v: %s", sig, out)
+		_ = syscall.Kill(-group, syscall.SIGKILL)
+	}
+}

@@ -37,6 +37,8 @@ func init() {
 		// The kernel ties the command's death signal to the thread that started it, so this thread must
 		// live as long as the process. During initialization, Go stays on the main thread.
 		os.Exit(guard(os.Args[1:]))
+	case os.Args[0] == deputyName:
+		os.Exit(deputy(os.Args[2]))
 	case os.Args[0] == adoptName:
 		adopt(os.Args[1], os.Args[2:])
 	}
@@ -177,6 +179,9 @@ var suspending = []os.Signal{syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU}
 
 // detach isolates the guard: it uses no terminal, and keeps no file open that the command may close.
 func (g *supervisor) detach() {
+	if g.killDaemons {
+		_, _ = syscall.Setsid() // see deputy; it fails only for the leader of a group
+	}
 	signal.Ignore(append(suspending, syscall.SIGPIPE)...)
 	null, err := syscall.Open(os.DevNull, syscall.O_RDWR|syscall.O_CLOEXEC, 0)
 	if err != nil {

@@ -20,6 +20,8 @@ type Process struct {
 	requests *os.File
 	reports  *os.File
 	ended    chan Status
+	// stopDeputy is nil while the guard has no deputy.
+	stopDeputy func()
 
 	mu sync.Mutex
 	// until is the deadline that the guard knows.
@@ -53,8 +55,14 @@ func Start(spec Spec, until time.Time) (*Process, error) {
 	// From here on, only the guard holds the other ends of the pipes, so they close when it ends.
 	theirReports.Close()
 	theirRequests.Close()
-	p.Renew(until) // the guard waits for a deadline before it starts the command
-	if err := p.started(spec); err != nil {
+	if spec.KillDaemons {
+		p.stopDeputy, err = startDeputy(p.guard)
+	}
+	if err == nil {
+		p.Renew(until) // the guard waits for a deadline before it starts the command
+		err = p.started(spec)
+	}
+	if err != nil {
 		p.close()
 		p.reap()
 		return nil, err
@@ -135,7 +143,13 @@ func (p *Process) close() {
 	p.reports.Close()
 }
 
-func (p *Process) reap() { _, _ = reap(p.guard) }
+func (p *Process) reap() {
+	if p.stopDeputy != nil { // first, because the guard's ID may then be reused
+		p.stopDeputy()
+		p.stopDeputy = nil
+	}
+	_, _ = reap(p.guard)
+}
 
 // Renew sets the deadline. If the guard is gone, Renew does nothing: the command has ended, too.
 func (p *Process) Renew(until time.Time) {
