@@ -22,7 +22,10 @@ func (n *Node) CertificatesRevoked() { go n.peers.DropRevoked() }
 // outsider records that a peer presented the certificate of a revoked or unknown node.
 func (n *Node) outsider(peer transport.Peer, why string) {
 	if n.deps.Audit != nil {
-		n.deps.Audit.Note(audit.Record{Action: audit.ConnectionRefused, Principal: peer.Principal, Host: peer.Address, Reason: why})
+		n.deps.Audit.Note(audit.Record{
+			Action: audit.ConnectionRefused, Principal: peer.Principal, Host: peer.Address, Reason: why,
+			Address: peer.Address, Credential: peer.Serial,
+		})
 	}
 }
 

@@ -125,7 +125,7 @@ func (o *openings) Applied(_ *engine.Engine, a *replica.Applied) {
 	defer o.mu.Unlock()
 	for _, ev := range a.Outcome.Events {
 		if ev.Kind == engine.EventSessionOpened {
-			o.all = append(o.all, ev.Name+" through "+a.Relays[ev.Command])
+			o.all = append(o.all, ev.Name+" through "+a.Origins[ev.Command].Relay)
 		}
 	}
 }

@@ -71,6 +71,10 @@ type HistoryRecord struct {
 	// Relay is the node that forwarded the request, if its client was not connected to the
 	// leader. It is set for sessions, and for privileged requests.
 	Relay string `json:"relay,omitempty"`
+	// Address and Credential belong to the connection of that request, as the node saw it. Unlike Client and Host, the client cannot
+	// choose them. Credential is the serial number of a certificate, or "password:" and the ID of a password.
+	Address    string `json:"address,omitempty"`
+	Credential string `json:"credential,omitempty"`
 	// Lost counts similar records that were left out before this one.
 	Lost uint64 `json:"lost,omitempty"`
 	// Epoch, Index and N are the record's position in the log of the service.

@@ -71,7 +71,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	if files != nil {
 		defer files.Close() // the service has stopped by then, and what is missing is replayed
 		records, refused = files, func(remote string, why error) {
-			files.Note(audit.Record{Action: audit.ConnectionRefused, Host: remote, Reason: why.Error()})
+			files.Note(audit.Record{Action: audit.ConnectionRefused, Host: remote, Address: remote, Reason: why.Error()})
 		}
 	}
 	clocks := system.Clocks()

@@ -67,7 +67,7 @@ type item struct {
 	held     time.Duration
 	client   *engine.Client
 	revoker  *engine.Revoker
-	relay    string
+	origin   *replica.Origin
 	record   *Record
 }
 
@@ -175,11 +175,11 @@ func (c *Collector) Applied(e *engine.Engine, a *replica.Applied) {
 		it.previous = ev.Previous
 		it.client = ev.Client
 		it.revoker = by
-		it.relay = a.Relays[ev.Command]
+		it.origin = a.Origins[ev.Command]
 		switch ev.Kind { //nolint:exhaustive // the others have nothing else to record
 		case engine.EventGranted, engine.EventConverted:
 			if ev.Waiter != 0 {
-				it.relay = "" // the command that made this possible was another client's
+				it.origin = nil // the command that made this possible was another client's
 			}
 		case engine.EventGrantEnded:
 			it.held = c.clocks.Passed(ev.Since, ev.Time)

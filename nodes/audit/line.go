@@ -44,6 +44,7 @@ func (s *Encoder) AppendLine(dst []byte, r *Record) []byte {
 		l = strconv.AppendInt(append(l, `,"held_ms":`...), r.HeldMS, 10)
 	}
 	l = l.anyText(`,"by":`, r.By).anyText(`,"by_client":`, r.ByClient).anyText(`,"reason":`, r.Reason).anyText(`,"relay":`, r.Relay)
+	l = l.anyText(`,"address":`, r.Address).anyText(`,"credential":`, r.Credential)
 	l = l.number(`,"epoch":`, r.Epoch).number(`,"index":`, r.Index).number(`,"n":`, uint64(r.N)).anyText(`,"node":`, r.Node)
 	return append(l, "}\n"...)
 }

@@ -89,7 +89,7 @@ func (s *server) lines() string {
 // useLeases lets leases end in each way. Their requests come through several nodes.
 func (s *server) useLeases(ops engine.SessionID) {
 	through := func(node string, c engine.Command) engine.Result {
-		return s.applyRelayed(replica.AppendRelay(nil, 1, node), c)[0]
+		return s.applyRelayed(replica.AppendOrigin(nil, 1, replica.Origin{Relay: node}), c)[0]
 	}
 	take := func(node string, secret byte, hold time.Duration) engine.Token {
 		return through(node, &engine.AcquireLease{
@@ -116,7 +116,7 @@ func (s *server) useLeases(ops engine.SessionID) {
 func (s *server) useKeys() {
 	var token engine.Token
 	for i, principal := range []string{"web", "web", "alice"} {
-		token = s.applyRelayed(replica.AppendRelay(nil, 1, "n2"), &engine.ChangeKeys{
+		token = s.applyRelayed(replica.AppendOrigin(nil, 1, replica.Origin{Relay: "n2"}), &engine.ChangeKeys{
 			SecretHash: [32]byte{byte(i), 2}, Principal: principal, Label: "redis 10.0.0.9",
 			Keys: []engine.KeyChange{{Path: "/redis/0/job", Token: token, Action: engine.KeyPut, Data: "a secret", Forced: true}},
 		})[0].(*engine.Keys).Keys[0].Token
@@ -358,14 +358,15 @@ func TestRecordsNameTheNodeThatRelayed(t *testing.T) {
 			SecretHash: [32]byte{byte(s.sequence), 1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal,
 		}
 	}
-	opened := s.applyRelayed(replica.AppendRelay(replica.AppendRelay(nil, 1, "n2"), 3, "n3"), open("a"), open("b"), open("c"))
+	note := replica.AppendOrigin(nil, 1, replica.Origin{Relay: "n2"})
+	opened := s.applyRelayed(replica.AppendOrigin(note, 3, replica.Origin{Relay: "n3"}), open("a"), open("b"), open("c"))
 	a, b := opened[0].(*engine.Opened).Session, opened[1].(*engine.Opened).Session
 	asked, broken := s.acquire(a, "/asked", engine.Exclusive), s.acquire(a, "/broken", engine.Exclusive)
 	s.apply(&engine.Acquire{Request: s.of(b), Owner: 99, Path: "/broken", Mode: engine.Exclusive, Wait: engine.WaitForever})
-	number := s.applyRelayed(replica.AppendRelay(nil, 1, "n2"),
+	number := s.applyRelayed(replica.AppendOrigin(nil, 1, replica.Origin{Relay: "n2"}),
 		&engine.Revoke{Request: s.of(b), Path: "/asked", Token: asked})[0].(*engine.Revoked).Number
 	s.apply(&engine.RevocationSeen{Request: s.of(a), Number: number})
-	s.applyRelayed(replica.AppendRelay(nil, 1, "n2"), &engine.Revoke{Request: s.of(b), Path: "/broken", Token: broken, Now: true})
+	s.applyRelayed(replica.AppendOrigin(nil, 1, replica.Origin{Relay: "n2"}), &engine.Revoke{Request: s.of(b), Path: "/broken", Token: broken, Now: true})
 
 	var relays []string
 	for _, line := range splitLines(s.lines()) {

@@ -108,6 +108,10 @@ type Record struct {
 	// Relay is the node through which the request came that caused this, unless its client was connected to the
 	// leader. It is recorded with rare actions, sessions and leases, because a node could invent requests.
 	Relay string `json:"relay,omitempty"`
+	// Address and Credential belong to the connection of that request, as the node saw it. Unlike Client and Host, the client cannot
+	// choose them. Credential is the serial number of a certificate, or "password:" and the ID of a password.
+	Address    string `json:"address,omitempty"`
+	Credential string `json:"credential,omitempty"`
 	// Lost counts the missing records of a Gap, if the node knows the number. With Refused and
 	// ConnectionRefused, it counts similar records that were left out before this one.
 	Lost uint64 `json:"lost,omitempty"`

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/engine"
+	"lockstep/nodes/group/replica"
 )
 
 // maxRevoking bounds the pending revocations whose operators a Translator remembers.
@@ -20,10 +21,10 @@ type Translator struct {
 	label, host string
 }
 
-// revocation says who revokes a grant, and which node relayed it.
+// revocation says who revokes a grant, and where that request came from.
 type revocation struct {
-	by    *engine.Revoker
-	relay string
+	by     *engine.Revoker
+	origin *replica.Origin
 }
 
 // Records calls yield with each record of a batch. The record is valid only during the call.
@@ -45,8 +46,9 @@ func (t *Translator) Records(b Batch, yield func(*Record)) {
 func (t *Translator) record(ev *item) Record {
 	r := Record{
 		Time: stamp(time.Unix(0, ev.at)), Path: ev.path, Session: uint64(ev.session), Token: uint64(ev.token), Previous: uint64(ev.previous),
-		Relay: ev.relay, Position: Position{Index: ev.index, N: ev.n},
+		Position: Position{Index: ev.index, N: ev.n},
 	}
+	r.setOrigin(ev.origin)
 	if ev.mode != 0 {
 		r.Mode = ev.mode.String()
 	}
@@ -96,7 +98,8 @@ func (t *Translator) ended(r *Record, ev *item) {
 	asked, pending := t.revoking[ev.token]
 	delete(t.revoking, ev.token)
 	if byAnother := by != nil && (r.Action == Released || by.Lease); pending && !byAnother {
-		by, r.Relay = cmp.Or(by, asked.by), cmp.Or(r.Relay, asked.relay)
+		by = cmp.Or(by, asked.by)
+		r.setOrigin(cmp.Or(ev.origin, asked.origin))
 		if r.Action == Released {
 			r.Action = Revoked // the holder released the lock, or ended its session, because it was asked to
 		}
@@ -116,7 +119,7 @@ func (t *Translator) remember(ev *item) {
 	if t.revoking == nil {
 		t.revoking = map[engine.Token]revocation{}
 	}
-	t.revoking[ev.token] = revocation{ev.revoker, ev.relay}
+	t.revoking[ev.token] = revocation{ev.revoker, ev.origin}
 }
 
 // caused names the operator, if there is one, and the reason, unless the grant has ended for another.
@@ -147,4 +150,11 @@ func describe(r engine.Rules) string {
 		hierarchy = "on"
 	}
 	return fmt.Sprintf("queue %v, deadlocks %v, hierarchy %s", r.Policy, r.Scheme, hierarchy)
+}
+
+// setOrigin does nothing if o is nil.
+func (r *Record) setOrigin(o *replica.Origin) {
+	if o != nil {
+		r.Relay, r.Address, r.Credential = o.Relay, o.Address, o.Credential
+	}
 }

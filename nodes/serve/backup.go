@@ -66,7 +66,10 @@ func (s *Server) backup(w io.Writer, client *transport.Peer) (backup.Header, err
 			refused = fmt.Sprintf("%q is not an operator of this cluster, and a backup contains everything: ask an operator", client.Principal)
 		}
 		if refused != "" {
-			s.note(audit.Record{Action: audit.Refused, Principal: client.Principal, Host: client.Address, Reason: refused})
+			s.note(audit.Record{
+				Action: audit.Refused, Principal: client.Principal, Host: client.Address, Reason: refused,
+				Address: client.Address, Credential: client.Serial,
+			})
 			return backup.Header{}, &ProblemError{wire.Problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", refused)}
 		}
 	}
@@ -80,7 +83,9 @@ func (s *Server) backup(w io.Writer, client *transport.Peer) (backup.Header, err
 	}
 	defer func() { <-s.backupLock }()
 	if client != nil {
-		s.note(audit.Record{Action: audit.BackupSent, Principal: client.Principal, Host: client.Address})
+		s.note(audit.Record{
+			Action: audit.BackupSent, Principal: client.Principal, Host: client.Address, Address: client.Address, Credential: client.Serial,
+		})
 	}
 	view := s.replica.View()
 	h := backup.Header{

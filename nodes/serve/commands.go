@@ -7,6 +7,7 @@ import (
 	"lockstep/nodes/group/expiry"
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/group/propose"
+	"lockstep/nodes/group/replica"
 	"lockstep/nodes/wire"
 )
 
@@ -43,7 +44,8 @@ func runCommand(q *request) {
 func (q *request) propose() error { return q.proposeFor(q) }
 
 func (q *request) proposeFor(done propose.Completion) error {
-	from := propose.Caller{Principal: q.Principal(), Relay: q.conn.key.node, Quota: q.conn.lookUp(q.server).quota.Requests}
+	from := propose.Caller{Principal: q.Principal(), Quota: q.conn.lookUp(q.server).quota.Requests}
+	from.Origin = replica.Origin{Relay: q.conn.key.node, Address: q.conn.client.Address, Credential: q.conn.client.Serial}
 	from.Exhausted = from.Quota > 0 && q.server.limiter.exhausted(from.Principal, from.Quota, q.server.clocks.Mono.Now())
 	q.expect()
 	err := q.leadership.Submit(q.ctx, from, q.command, done)

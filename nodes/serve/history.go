@@ -34,8 +34,7 @@ func (s *Server) AuditLost() uint64 {
 	return s.audit.Lost()
 }
 
-// noteIfForbidden records a refusal if the client tried to use another client's session, or lacks a right. The address of a
-// client whose requests are relayed is known to the relaying node alone.
+// noteIfForbidden records a refusal if the client tried to use another client's session, or lacks a right.
 func (q *request) noteIfForbidden(refused *engine.Refused) {
 	if refused.Reason != engine.ReasonNotYours && refused.Reason != engine.ReasonForbidden {
 		return
@@ -46,6 +45,7 @@ func (q *request) noteIfForbidden(refused *engine.Refused) {
 	}
 	r := audit.Record{
 		Action: audit.Refused, Principal: q.Principal(), Path: cmp.Or(path, q.path), Reason: refused.Detail, Relay: q.conn.key.node,
+		Address: q.conn.client.Address, Credential: q.conn.client.Serial,
 	}
 	if !q.conn.relay {
 		r.Host = q.conn.client.Address

@@ -59,8 +59,7 @@ type Raft interface {
 // Caller identifies the sender of a command.
 type Caller struct {
 	Principal string
-	// Relay is the node that relayed the command, or empty.
-	Relay string
+	replica.Origin
 	// Quota is how many requests the principal may send in a second, or 0 if there is no bound.
 	Quota uint32
 	// Exhausted is set if the principal has all but used up its quota. The command then waits for the entry of somebody else,
@@ -397,20 +396,17 @@ func (p *Proposer) propose(batch []pending, buffer *[]engine.Command) *entry {
 	}
 	clear(commands)
 	*buffer = commands
-	return &entry{batch: batch, proposal: p.raft.Propose(data, relays(batch)...), lastRequest: lastRequest, arrived: arrived, closed: closed}
+	return &entry{batch: batch, proposal: p.raft.Propose(data, origins(batch)...), lastRequest: lastRequest, arrived: arrived, closed: closed}
 }
 
-// relays notes which nodes relayed commands that few clients may give, and those that open sessions or begin and end
-// leases: a node with a stolen key could give them in the name of others.
-func relays(batch []pending) (note []byte) {
+// origins notes the origins of commands that few clients may give, and of those that open sessions or begin and end leases. Clients
+// choose their own labels, and a node with a stolen key could give commands in the name of others.
+func origins(batch []pending) (note []byte) {
 	for i, w := range batch {
-		if w.Relay == "" {
-			continue
-		}
 		switch w.command.(type) {
 		case *engine.OpenSession, *engine.TakeOver, *engine.AcquireLease, *engine.ReleaseLease, *engine.ChangeKeys,
 			*engine.Revoke, *engine.SetRules, *engine.SetACL:
-			note = replica.AppendRelay(note, i+1, w.Relay)
+			note = replica.AppendOrigin(note, i+1, w.Origin)
 		}
 	}
 	return note

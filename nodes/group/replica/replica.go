@@ -25,9 +25,9 @@ type Applied struct {
 	// ProposedAt is the time of day at which the leader proposed the entry, by the leader's clock. It
 	// is the same on all nodes, or the zero time if the entry does not say.
 	ProposedAt time.Time
-	// Relays has the nodes that relayed commands to the leader, by the number of the command as in
-	// engine.Event. It lacks most commands; see AppendRelay.
-	Relays map[uint32]string
+	// Origins says where commands came from, by the number of the command as in
+	// engine.Event. It lacks most commands; see AppendOrigin.
+	Origins map[uint32]*Origin
 	// HandOffs has, for each waiter that a command has made a holder, the number of that command. Unlike the
 	// events, it stays valid when the next entry is applied.
 	HandOffs []uint32
@@ -63,10 +63,10 @@ type Replica struct {
 	cfg    engine.Config
 	logger *slog.Logger
 	halt   func(reason string)
-	// proposedAt and relays belong to the entry that is applied next. Only the goroutine that applies
+	// proposedAt and origins belong to the entry that is applied next. Only the goroutine that applies
 	// entries uses them.
 	proposedAt time.Time
-	relays     map[uint32]string
+	origins    map[uint32]*Origin
 
 	mu      sync.RWMutex
 	engine  *engine.Engine
@@ -100,7 +100,7 @@ func (r *Replica) Subscribe(s Sink) {
 
 // ProposedAt implements raftwire.Timed.
 func (r *Replica) ProposedAt(wall time.Time, note []byte) {
-	r.proposedAt, r.relays = wall, relays(note)
+	r.proposedAt, r.origins = wall, origins(note)
 }
 
 // Apply implements raftwire.Machine. It returns *Applied.
@@ -110,7 +110,7 @@ func (r *Replica) Apply(index, term uint64, data []byte) any {
 		r.halt(fmt.Sprintf("entry %d of term %d cannot be applied: %v (state digest %016x at index %d)",
 			index, term, err, r.Digest().Sum, r.Digest().Index))
 	}
-	applied := &Applied{Entry: entry, ProposedAt: r.proposedAt, Relays: r.relays}
+	applied := &Applied{Entry: entry, ProposedAt: r.proposedAt, Origins: r.origins}
 	r.mu.Lock()
 	applied.Outcome = r.engine.Apply(applied.Entry)
 	applied.HandOffs = handOffs(applied.Outcome.Events)
