@@ -78,6 +78,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	gate := secure.New(secure.Deps{Credentials: identity.Current, Logger: logger, Refused: refused})
 	transports, with := choice.DefaultConfig(s.Transport), choice.Deps{Auth: gate, UDP: ports.sockets, TCP: ports}
 	transports.TCP.MaxSockets, with.Full = spareDescriptors(transports.TCP.MaxSockets, ports.redis != nil, logger)
+	transports.TCP.Proxies = s.Proxy.From
 	network, err := choice.New(transports, with)
 	if err != nil {
 		return err

@@ -32,7 +32,8 @@ func (p redisPort) run(ctx context.Context, node *nodes.Node, logger *slog.Logge
 	clocks := system.Clocks()
 	server := redis.New(redis.Config{Anonymous: p.Anonymous, Databases: int(p.Databases)}, node, clocks, logger)
 	go tcp.ServePort(p.listener, tcp.PortConfig{
-		Plain: p.Plain, Anonymous: p.Anonymous != "", From: p.From, MaxSockets: p.limits.MaxSockets, HandshakeTimeout: p.limits.HandshakeTimeout,
+		Plain: p.Plain, Anonymous: p.Anonymous != "", From: p.From,
+		Proxies: p.limits.Proxies, MaxSockets: p.limits.MaxSockets, HandshakeTimeout: p.limits.HandshakeTimeout,
 	}, tcp.PortDeps{
 		Auth: p.gate, Clock: clocks.Mono, Serve: func(v *secure.GatewayConn) { server.Serve(v) }, Refusal: redisRefusal, Full: p.full,
 	})

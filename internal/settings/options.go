@@ -28,6 +28,8 @@ func options(s *Settings) *pflag.FlagSet {
 	f.StringVar(&s.TLS.Key, "tls-key", s.TLS.Key, "PEM file of this node's private key")
 	f.Var((*principals)(&s.HTTP.Origins), "http-origins",
 		"web pages that may use the HTTP API from a browser, such as https://tools.example.com; empty: none")
+	f.Var((*networks)(&s.Proxy.From), "proxy-from",
+		"addresses of trusted load balancers; their TCP connections to listen and redis.listen must begin with a PROXY header; empty: none")
 	f.StringVar(&s.Redis.Listen, "redis-listen", s.Redis.Listen,
 		"TCP address for Redis lock clients; uses TLS with the node's certificate; empty: disabled")
 	f.VarPF((*boolean)(&s.Redis.Plain), "redis-plain", "", "also accept clients without TLS on the Redis port").NoOptDefVal = "true"

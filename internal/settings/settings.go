@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"log/slog"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"time"
 
@@ -45,6 +46,7 @@ type Settings struct {
 		Every     time.Duration
 		Keep      uint64
 	}
+	Proxy    struct{ From []netip.Prefix }
 	Sessions struct{ Lengthening uint64 }
 	Form     struct {
 		After        time.Duration

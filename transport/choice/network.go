@@ -42,14 +42,14 @@ type Deps struct {
 type Network struct {
 	*dialer
 	*secure.Authenticator
-	quic *quic.Network
-	tcp  *tcp.Network
+	quic  *quic.Network
+	tcp   *tcp.Network
 	names *race.Cache
 }
 
 var (
-_ transport.Network = (*Network)(nil)
-_ transport.Prefetcher = (*Network)(nil)
+	_ transport.Network    = (*Network)(nil)
+	_ transport.Prefetcher = (*Network)(nil)
 )
 
 // New returns a Network. It opens no socket before it is used.
@@ -69,6 +69,7 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	overUDP, udpErr := quic.New(cfg.QUIC, quic.Deps{Sockets: deps.UDP, Auth: deps.Auth, Resolver: names})
 	overTCP, tcpErr := tcp.New(cfg.TCP, tcp.Deps{
 		Sockets: notifyingSockets{deps.TCP}, Security: tcp.TLS(deps.Auth), Clock: clock, Resolver: names, Full: deps.Full,
+		Refused: deps.Auth.Report,
 	})
 	if err := errors.Join(cfg.Dial.Validate(), udpErr, tcpErr); err != nil {
 		return nil, err

@@ -39,10 +39,11 @@ type Authenticator struct {
 
 	mu    sync.Mutex
 	conns map[transport.Conn]*Verified
-	// gatewayConns holds those that have a certificate. Until MarkAuthenticated, unauthenticated counts the others with TLS, and
+	// gatewayConns holds those that have a certificate. Until MarkAuthenticated, unauthenticated has the others with TLS, and
 	// plain those without.
 	gatewayConns           map[*GatewayConn]struct{}
-	unauthenticated, plain fair.Tally[netip.Prefix]
+	unauthenticated, plain fair.Lobby[netip.Prefix]
+	plainRefusals          fair.Tally[netip.Prefix]
 }
 
 // New returns an Authenticator.
@@ -117,10 +118,10 @@ func verified(remote net.Addr, shown []*x509.Certificate, dialed bool, issuer st
 	}}, nil
 }
 
-// Report tells the log and Deps.Refused of a peer whose certificate is refused. Its host becomes a suspect.
+// Report tells the log and Deps.Refused of a peer whose certificate is refused. That counts as a failed handshake of its host.
 func (auth *Authenticator) Report(remote net.Addr, why error) {
 	auth.handshakes.mu.Lock()
-	auth.handshakes.suspects.add(HostOf(remote), auth.deps.Clock.Now())
+	auth.handshakes.unfinished.add(HostOf(remote), auth.deps.Clock.Now())
 	auth.handshakes.mu.Unlock()
 	auth.logRefusal(remote, why)
 }
@@ -134,6 +135,9 @@ func (auth *Authenticator) logRefusal(remote net.Addr, why error) {
 
 // Track registers a connection until it ends, for Distrusted, Outdated and Clients.
 func (auth *Authenticator) Track(conn transport.Conn, peer *Verified) {
+	if peer.Node != "" {
+		auth.handshakes.noteNode(peer.Node, peer.Address)
+	}
 	auth.mu.Lock()
 	defer auth.mu.Unlock()
 	auth.conns[conn] = peer

@@ -16,16 +16,21 @@ import (
 )
 
 const (
-	// authTimeout is how long a GatewayConn may stay unauthenticated.
-	authTimeout = 10 * time.Second
-	// maxUnauthenticated is how many such GatewayConns without a certificate one host may have while no other host has any.
-	maxUnauthenticated = 2 * maxHandshakes
-	// maxPlain is the same for GatewayConns without TLS, which cost as little as handshakes that wait.
-	maxPlain = maxWaiting / int64(WeightTCP)
+	// AuthTimeout is how long a GatewayConn may stay unauthenticated.
+	AuthTimeout = 10 * time.Second
+	// maxUnauthenticated is how many such GatewayConns with TLS, but without a certificate, there may be. A further one evicts another.
+	maxUnauthenticated = 4 * maxHandshakes
+	// maxPlain is the same for GatewayConns without TLS, which cost less.
+	maxPlain = 4096
+	// maxPlainRefusals is how many of those a host may have had refused within handshakeWindow before its next ones are dropped.
+	maxPlainRefusals = 2048
 )
 
+// Keeper is a connection that its transport may evict until Keep is called.
+type Keeper interface{ Keep() }
+
 // GatewayConn is a connection for a gateway, such as HTTP or Redis. Its peer may log in with a password instead of
-// a certificate. Until MarkAuthenticated, it counts against a limit for its host, and is closed after ten seconds. Its methods may
+// a certificate. Until MarkAuthenticated, it may be evicted for a newer one, and is closed after ten seconds. Its methods may
 // be called from any goroutine.
 type GatewayConn struct {
 	net.Conn
@@ -35,8 +40,8 @@ type GatewayConn struct {
 	refused   error
 	authTimer clockwork.Timer
 	reported  atomic.Bool
-	// tally counts the GatewayConn for its host while it is unauthenticated. The Authenticator's mu guards it.
-	tally *fair.Tally[netip.Prefix]
+	// lobby has the GatewayConn while it is unauthenticated. The Authenticator's mu guards it.
+	lobby *fair.Lobby[netip.Prefix]
 	host  netip.Prefix
 
 	mu sync.Mutex
@@ -53,16 +58,13 @@ func (auth *Authenticator) HasGateway() bool { return auth.gateway.Load() != nil
 
 // ServeGateway passes what AcceptTLS returns to the gateway.
 func (auth *Authenticator) ServeGateway(a *Incoming, conn net.Conn, shown []*x509.Certificate) {
-	if c := auth.AcceptTLS(a, conn, shown); c != nil {
-		(*auth.gateway.Load())(c)
-	}
+	(*auth.gateway.Load())(auth.AcceptTLS(a, conn, shown))
 }
 
 // AcceptTLS returns the GatewayConn of a connection after its TLS handshake. The peer has proven that it has the key of the
-// certificate that it has shown, if any. The GatewayConn ends the Incoming. If the host is at its limit, AcceptTLS closes the connection
-// and returns nil.
+// certificate that it has shown, if any. The GatewayConn ends the Incoming.
 func (auth *Authenticator) AcceptTLS(a *Incoming, conn net.Conn, shown []*x509.Certificate) *GatewayConn {
-	c := &GatewayConn{Conn: conn, auth: auth, incoming: a, refused: certs.ErrNoCertificate, tally: &auth.unauthenticated, host: a.host}
+	c := &GatewayConn{Conn: conn, auth: auth, incoming: a, refused: certs.ErrNoCertificate, lobby: &auth.unauthenticated, host: a.host}
 	if len(shown) > 0 {
 		c.certified, c.refused = auth.Admit(a, conn.RemoteAddr(), shown)
 	}
@@ -70,25 +72,27 @@ func (auth *Authenticator) AcceptTLS(a *Incoming, conn net.Conn, shown []*x509.C
 }
 
 // AcceptPlain is like AcceptTLS for a connection without TLS. It has cost no handshake, so a host may open any number in a second, unless
-// they are refused.
+// they are refused. Then AcceptPlain closes the connection and returns nil.
 func (auth *Authenticator) AcceptPlain(conn net.Conn) *GatewayConn {
-	c := &GatewayConn{Conn: conn, auth: auth, refused: certs.ErrNoCertificate, tally: &auth.plain, host: HostOf(conn.RemoteAddr())}
+	c := &GatewayConn{Conn: conn, auth: auth, refused: certs.ErrNoCertificate, lobby: &auth.plain, host: HostOf(conn.RemoteAddr())}
+	auth.mu.Lock()
+	refusals := auth.plainRefusals.Of[c.host]
+	auth.mu.Unlock()
+	if refusals >= maxPlainRefusals {
+		_ = conn.Close()
+		return nil
+	}
 	return auth.startAuthTimer(c, maxPlain)
 }
 
-func (auth *Authenticator) startAuthTimer(c *GatewayConn, limit int64) *GatewayConn {
-	c.authTimer = auth.deps.Clock.AfterFunc(authTimeout, func() { _ = c.Conn.Close() })
+func (auth *Authenticator) startAuthTimer(c *GatewayConn, capacity int) *GatewayConn {
+	c.authTimer = auth.deps.Clock.AfterFunc(AuthTimeout, func() { _ = c.Conn.Close() })
 	auth.mu.Lock()
-	fits := c.certified != nil || c.tally.Fits(c.host, 1, limit)
+	defer auth.mu.Unlock()
 	if c.certified != nil {
 		auth.gatewayConns[c] = struct{}{}
-	} else {
-		c.tally.Add(c.host, 1)
-	}
-	auth.mu.Unlock()
-	if !fits {
-		_ = c.Close()
-		return nil
+	} else if evicted := c.lobby.Enter(c, c.host, capacity); evicted != nil {
+		go evicted.Close() //nolint:errcheck // TLS may wait for the peer
 	}
 	return c
 }
@@ -99,18 +103,21 @@ func (c *GatewayConn) stopAuthTimer() bool {
 	if c.certified != nil || c.authenticated || c.closed {
 		return false
 	}
-	if c.incoming == nil && c.reported.Load() { // no handshakes bound the rate of these refusals
-		c.auth.deps.Clock.AfterFunc(handshakeWindow, c.uncount)
-	} else {
-		c.uncount()
-	}
+	c.auth.mu.Lock()
+	defer c.auth.mu.Unlock()
+	c.lobby.Leave(c)
 	return true
 }
 
-func (c *GatewayConn) uncount() {
-	c.auth.mu.Lock()
-	defer c.auth.mu.Unlock()
-	c.tally.Add(c.host, -1)
+// countPlainRefusal counts a refused connection for one handshakeWindow. No handshakes bound the rate of these refusals.
+func (auth *Authenticator) countPlainRefusal(host netip.Prefix) {
+	add := func(n int64) {
+		auth.mu.Lock()
+		defer auth.mu.Unlock()
+		auth.plainRefusals.Add(host, n)
+	}
+	add(1)
+	auth.deps.Clock.AfterFunc(handshakeWindow, func() { add(-1) })
 }
 
 // CertificatePeer returns the identity in the peer's certificate, or an error of package certs.
@@ -128,6 +135,9 @@ func (c *GatewayConn) MarkAuthenticated() {
 	if c.stopAuthTimer() && c.incoming != nil {
 		c.incoming.accept("" /* node */)
 	}
+	if k, is := c.Conn.(Keeper); is {
+		k.Keep()
+	}
 	c.authenticated = true
 }
 
@@ -140,7 +150,9 @@ func (c *GatewayConn) Report(why error) {
 // Close implements net.Conn.
 func (c *GatewayConn) Close() error {
 	c.mu.Lock()
-	c.stopAuthTimer()
+	if c.stopAuthTimer() && c.incoming == nil && c.reported.Load() {
+		c.auth.countPlainRefusal(c.host)
+	}
 	if !c.closed && c.incoming != nil {
 		c.incoming.End()
 	}

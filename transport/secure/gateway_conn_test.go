@@ -27,17 +27,17 @@ func TestUnknownGatewayConnsAreFewAndBrief(t *testing.T) {
 			g.ServeGateway(a, conn, nil)
 			clock.Sleep(5 * time.Millisecond)
 		}
-		for range 513 {
+		open := func(i int) bool { return hosted[i].SetDeadline(time.Time{}) == nil }
+		visit(2)
+		visit(1)
+		hosted[1].MarkAuthenticated()
+		for range 1024 {
 			visit(1)
 		}
-		require.Len(t, hosted, 512)
-		hosted[0].MarkAuthenticated()
-		visit(1)
-		visit(2)
-		require.Len(t, hosted, 514)
+		require.Equal(t, []bool{true, true, false, true, true}, []bool{open(0), open(1), open(2), open(3), open(1025)},
+			"the oldest unknown peer of the busiest host gives way")
 		clock.Sleep(10 * time.Second)
-		require.NoError(t, hosted[0].SetDeadline(time.Time{}))
-		require.ErrorIs(t, hosted[1].SetDeadline(time.Time{}), io.ErrClosedPipe)
+		require.Equal(t, []bool{false, true, false}, []bool{open(0), open(1), open(1025)})
 	})
 }
 

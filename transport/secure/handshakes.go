@@ -3,8 +3,10 @@ package secure
 import (
 	"crypto/x509"
 	"errors"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,9 +21,12 @@ const (
 	// have twice as many. Anybody who reaches the port can begin handshakes, and each takes the node about a millisecond and
 	// some kilobytes. Clients that all connect at once wait for each other anyway.
 	maxHandshakes = 256
-	// maxSuspect is the same for a host whose handshakes have failed, plus one for every four clients that are connected from there.
-	// Many clients may share an address with one that has a wrong certificate. Other hosts are never crowded out.
+	// maxSuspect is the same for a host whose handshakes have failed and from which nobody has logged in lately. A host that is suspect
+	// for its node gets one more for every four clients that are connected from there.
 	maxSuspect = 16
+	// Attackers with many addresses can use all that up. A host that is not suspect may still have assured handshakes, until all hosts
+	// together have crowded. Hosts from which somebody has logged in keep them until crowdedForKnown.
+	assured, crowded, crowdedForKnown = 8, 3 * maxHandshakes, 4 * maxHandshakes
 	// maxPerNode is how many connections a node may begin within handshakeWindow before its host is a suspect, too. A member needs
 	// one, and pauses between its attempts. Somebody who has the key of a former member does not.
 	maxPerNode = 12
@@ -53,9 +58,11 @@ type handshakes struct {
 	queues map[netip.Prefix][]*Incoming
 	// begun has the handshakes that count, and some that have succeeded, in the order in which they began.
 	begun []*handshake
-	// suspects has the hosts where a certificate was refused, unfinished those where a handshake has failed otherwise, and proven
-	// those where one has succeeded.
+	// suspects has the hosts where a node connects too often, unfinished those where a handshake has failed, and proven those where a
+	// peer has logged in or has lately been connected.
 	suspects, unfinished, proven recentHosts
+	// nodes has the host at which each node was last seen. Its assured handshakes have no condition.
+	nodes map[string]netip.Prefix
 }
 
 type handshake struct {
@@ -81,11 +88,32 @@ func (h *handshakes) begin(host netip.Prefix) *handshake {
 // mayBegin reports whether a host may begin another handshake.
 func (h *handshakes) mayBegin(host netip.Prefix) bool {
 	h.forget()
-	// Good clients abandon handshakes, too, when the node is busy. If that slowed their host down, they would give up even more.
-	if now := h.clock.Now(); h.suspects.has(host, now) || h.unfinished.has(host, now) && !h.proven.has(host, now) {
+	now := h.clock.Now()
+	// A peer that logs in vouches for its host. That may be a proxy, and good clients abandon handshakes, too, when the node is busy.
+	known := h.open.Of[host] > 0 || h.proven.has(host, now)
+	switch {
+	case h.suspects.has(host, now), h.unfinished.has(host, now) && !known && !h.hasNode(host):
 		return h.Fits(host, 1, min(maxHandshakes, maxSuspect+h.open.Of[host]/4))
+	case h.Fits(host, 1, maxHandshakes):
+		return true
+	default:
+		return h.Of[host] < assured && (h.All < crowded || known && h.All < crowdedForKnown || h.hasNode(host))
 	}
-	return h.Fits(host, 1, maxHandshakes)
+}
+
+func (h *handshakes) hasNode(host netip.Prefix) bool {
+	return slices.Contains(slices.Collect(maps.Values(h.nodes)), host)
+}
+
+// noteNode remembers where a node is. Unlike the other methods, it takes mu.
+func (h *handshakes) noteNode(name, address string) {
+	at, _ := netip.ParseAddrPort(address) // see HostOf
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.nodes == nil {
+		h.nodes = map[string]netip.Prefix{}
+	}
+	h.nodes[name] = HostOf(net.TCPAddrFromAddrPort(at))
 }
 
 // succeed is called when a peer is accepted. node is from nodeOf.
@@ -123,6 +151,7 @@ func (h *handshakes) begunBy(node string) (n int) {
 // end is called when the connection to an accepted peer has ended.
 func (h *handshakes) end(s *handshake) {
 	h.open.Add(s.host, -1)
+	h.proven.add(s.host, h.clock.Now())
 	h.forget()
 	if !s.old {
 		h.count(s)

@@ -122,6 +122,31 @@ func TestStrangersFromManyHosts(t *testing.T) {
 	})
 }
 
+// Strangers are no suspects until their first handshakes fail.
+func TestFreshAddressesLeaveRoomForKnownHosts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFlood(t)
+		f.noteNode("n2", "192.0.2.2:7411")
+		host := func(network, n int) string { return fmt.Sprintf("10.0.%d.%d:1", network, n) }
+		for n := range 100 {
+			f.connect(host(1, n))
+		}
+		for n := range 250 {
+			f.fill(host(0, n))
+			if n == 24 {
+				f.connect("192.0.2.1:1")
+			}
+		}
+		assert.EqualValues(t, crowded, f.All)
+		f.connect("192.0.2.1:1")
+		for n := range 100 {
+			f.fill(host(1, n))
+		}
+		assert.EqualValues(t, crowdedForKnown, f.All)
+		f.connect("192.0.2.2:1")
+	})
+}
+
 // The clients behind an address must be able to return after a change of the leader, also if one of them is hostile.
 func TestClientsVouchForTheirHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -137,7 +162,7 @@ func TestClientsVouchForTheirHost(t *testing.T) {
 		synctest.Wait()
 		f.clock.Advance(handshakeWindow + time.Millisecond)
 		began, fail := f.fill("192.0.2.1:1")
-		assert.Equal(t, maxSuspect+25, began)
+		assert.Equal(t, maxHandshakes, began)
 		fail()
 		for _, end := range ends {
 			end()

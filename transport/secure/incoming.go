@@ -87,8 +87,8 @@ func (a *Incoming) Proceed(giveUp <-chan struct{}) error {
 	return nil
 }
 
-// Withdraw says that the peer has left before the node did anything for it, as the health check of a load balancer does, or a
-// client that another node has answered meanwhile. That does not count.
+// Withdraw says that the peer has left before the node did anything for it, as a client does
+// that another node has answered meanwhile. That does not count.
 func (a *Incoming) Withdraw() {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()

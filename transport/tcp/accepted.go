@@ -9,40 +9,80 @@ import (
 	"lockstep/transport/secure"
 )
 
-// accepted counts the open sockets that each host has dialed. Anybody who reaches the port can open some, and each takes a file
+const (
+	// maxUnknown bounds the sockets of a port whose peers have not authenticated. It exceeds the handshakes that may run and wait.
+	maxUnknown = 8192
+	// reserveDivisor: clients leave this fraction of the sockets to nodes, and to peers that are about to authenticate.
+	reserveDivisor = 8
+)
+
+// accepted bounds the open sockets that others have dialed. Anybody who reaches the port can open some, and each takes a file
 // descriptor. A node that has none left for its log halts.
 type accepted struct {
+	// limit is Config.MaxSockets, and full is Deps.Full.
+	limit int
+	full  func()
+
 	mu sync.Mutex
-	fair.Tally[netip.Prefix]
+	// unknown has the sockets whose peers have not authenticated, and known counts the others.
+	unknown fair.Lobby[netip.Prefix]
+	known   fair.Tally[netip.Prefix]
 }
 
-// take returns nil if a host has used up its share of limit sockets. Otherwise it returns the function that releases the slot.
-func (a *accepted) take(from net.Addr, limit int) (giveBack func()) {
-	host := secure.HostOf(from)
+// socket counts a new connection. It closes an older one of an unknown peer if there is no room.
+func (a *accepted) socket(raw net.Conn) *socket {
+	s := newSocket(raw)
+	s.table, s.host = a, secure.HostOf(raw.RemoteAddr())
+	a.mu.Lock()
+	evicted := a.unknown.Enter(s, s.host, min(maxUnknown, a.limit-int(a.known.All)))
+	a.mu.Unlock()
+	if evicted != nil {
+		_ = evicted.Close()
+	}
+	return s
+}
+
+// move counts the socket of an unknown peer for the host that a proxy has named.
+func (a *accepted) move(s *socket) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !a.Fits(host, 1, int64(limit/2)) {
-		return nil
+	if a.unknown.Leave(s) {
+		s.host = secure.HostOf(s.RemoteAddr())
+		a.unknown.Enter(s, s.host, maxUnknown) // it has just made room
 	}
-	a.Add(host, 1)
-	return sync.OnceFunc(func() {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.Add(host, -1)
-	})
 }
 
-// socket returns nil if the connection exceeds the limit. It then closes it silently, so that the dialer falls back to QUIC,
-// which needs no file descriptor. full is Deps.Full.
-func (a *accepted) socket(raw net.Conn, limit int, full func()) *socket {
-	s := newSocket(raw)
-	s.closed = a.take(raw.RemoteAddr(), limit)
-	if s.closed != nil {
-		return s
+// keep protects the socket of an authenticated peer from eviction. It closes the socket instead if its host has used up its share.
+// A client then falls back to QUIC, which needs no file descriptor.
+func (a *accepted) keep(s *socket, isNode bool) {
+	limit := a.limit
+	if !isNode {
+		limit -= a.limit / reserveDivisor
+	}
+	a.mu.Lock()
+	fits := a.known.Fits(s.host, 1, int64(limit/2))
+	if fits && a.unknown.Leave(s) {
+		s.known = true
+		a.known.Add(s.host, 1)
+	}
+	refused := !fits && !s.known
+	a.mu.Unlock()
+	if !refused {
+		return
 	}
 	_ = s.Close()
-	if full != nil {
-		full()
+	if a.full != nil {
+		a.full()
 	}
-	return nil
+}
+
+// release gives the place of a closed socket back.
+func (a *accepted) release(s *socket) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.unknown.Leave(s)
+	if s.known {
+		s.known = false
+		a.known.Add(s.host, -1)
+	}
 }

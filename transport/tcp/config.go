@@ -2,6 +2,7 @@ package tcp
 
 import (
 	"fmt"
+	"net/netip"
 	"time"
 )
 
@@ -22,8 +23,11 @@ type Config struct {
 	MaxStreams int
 	// Backlog is how many connections may wait to be accepted. It must be positive.
 	Backlog int
-	// MaxSockets is how many sockets that others have dialed may be open, at least 2. One host may have half of them.
+	// MaxSockets is how many sockets that others have dialed may be open, at least 2. The clients of one host may have nearly half
+	// of them. Sockets of peers that have not authenticated give way to new ones.
 	MaxSockets int
+	// Proxies has the networks of trusted proxies. Their connections must begin with a header of the PROXY protocol, version 1 or 2.
+	Proxies []netip.Prefix
 }
 
 // DefaultConfig returns a Config that detects a half-open connection within five seconds.

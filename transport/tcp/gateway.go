@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"lockstep/transport/secure"
 )
 
 const (
@@ -53,6 +55,13 @@ func keepAlive(s *socket) {
 type decrypted struct {
 	net.Conn
 	reader renewing
+}
+
+// Keep implements secure.Keeper.
+func (d decrypted) Keep() {
+	if below, is := d.reader.below.Conn.(secure.Keeper); is {
+		below.Keep()
+	}
 }
 
 func (d decrypted) Read(p []byte) (int, error) {

@@ -69,21 +69,40 @@ func TestNoHostTakesAllSockets(t *testing.T) {
 		n, err := New(cfg, Deps{Clock: clock, Security: patient{}, Full: func() { refused++ }})
 		require.NoError(t, err)
 		l := &listener{network: n, ctx: t.Context()}
-		kept := func(host byte) (open int) {
-			for range cfg.MaxSockets {
-				near, far := net.Pipe()
-				l.take(dialedBy{near, host})
-				if far.SetDeadline(clock.Now()) == nil { // it fails on a closed pipe
-					open++
+		var all []net.Conn
+		dial := func(host byte) *socket {
+			near, far := net.Pipe()
+			all = append(all, far)
+			return n.accepted.socket(dialedBy{near, host})
+		}
+		open := func(conns []net.Conn) (n int) {
+			for _, c := range conns {
+				if c.SetDeadline(clock.Now()) == nil { // it fails on a closed pipe
+					n++
 				}
 			}
-			return open
+			return n
 		}
-		require.Equal(t, []int{8, 4, 2}, []int{kept(1), kept(2), kept(3)})
-		require.Equal(t, 3*16-14, refused)
+		kept := func(host byte, isNode bool) int {
+			for range cfg.MaxSockets {
+				n.accepted.keep(dial(host), isNode)
+			}
+			return open(all[len(all)-cfg.MaxSockets:])
+		}
+		silent := func() {
+			for host := range byte(100) {
+				go l.admit(dial(100 + host))
+			}
+		}
+		silent()
+		require.Equal(t, []int{7, 3, 2, 1, 0}, []int{kept(1, false), kept(2, false), kept(3, false), kept(4, false), kept(5, false)})
+		require.Equal(t, 5*16-13, refused)
+		require.Equal(t, 1, kept(6, true), "there is room for a node")
+		silent()
+		require.Equal(t, cfg.MaxSockets, open(all))
 		clock.Sleep(cfg.HandshakeTimeout)
 		synctest.Wait()
-		require.Equal(t, 8, kept(1), "silent sockets are closed, and give their places back")
+		require.Equal(t, 14, open(all), "silent sockets are closed, and have evicted no known peer")
 	})
 }
 

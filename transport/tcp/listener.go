@@ -85,15 +85,7 @@ func (l *listener) Close() error {
 func (l *listener) run() {
 	defer l.stop()
 	for raw := range arriving(l.ctx, l.socket, l.network.deps.Clock) {
-		l.take(raw)
-	}
-}
-
-// take begins the handshake of a socket if MaxSockets allows.
-func (l *listener) take(raw net.Conn) {
-	n := l.network
-	if s := n.accepted.socket(raw, n.cfg.MaxSockets, n.deps.Full); s != nil {
-		go l.admit(s)
+		go l.admit(l.network.accepted.socket(raw))
 	}
 }
 
@@ -121,6 +113,9 @@ func (l *listener) admit(s *socket) {
 	ctx, cancel := clocks.WithTimeout(l.ctx, n.deps.Clock, n.cfg.HandshakeTimeout, secure.ErrNoAnswer)
 	defer cancel()
 	keep := context.AfterFunc(ctx, func() { _ = s.Close() })
+	if s.readProxyHeader(n.cfg.Proxies, n.deps.Refused) != nil {
+		return
+	}
 	secured, err := n.deps.Security.Server(ctx, s)
 	if err != nil {
 		return
@@ -130,6 +125,7 @@ func (l *listener) admit(s *socket) {
 		secured.ServeGateway()
 		return
 	}
+	n.accepted.keep(s, secured.Peer.Node != "") // if that closes the socket, the connection ends as after a reset
 	c := n.newConn(l, s, secured)
 	l.mu.Lock()
 	defer l.mu.Unlock()

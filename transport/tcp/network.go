@@ -55,6 +55,8 @@ type Deps struct {
 	Resolver race.Resolver
 	// Full, if not nil, is called when a socket is refused because of Config.MaxSockets. It must return quickly.
 	Full func()
+	// Refused, if not nil, is told of a proxy that has sent no valid header. It must return quickly.
+	Refused func(remote net.Addr, why error)
 }
 
 // Network implements transport.Network. The caller must close it.
@@ -82,7 +84,7 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	return &Network{cfg: cfg, deps: deps}, nil
+	return &Network{cfg: cfg, deps: deps, accepted: accepted{limit: cfg.MaxSockets, full: deps.Full}}, nil
 }
 
 // Dial implements transport.Network.

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -36,7 +35,8 @@ type PortConfig struct {
 	Anonymous bool
 	// From has the networks whose hosts may connect. If it is empty, all may.
 	From []netip.Prefix
-	// MaxSockets and HandshakeTimeout are as in Config.
+	// Proxies, MaxSockets and HandshakeTimeout are as in Config.
+	Proxies          []netip.Prefix
 	MaxSockets       int
 	HandshakeTimeout time.Duration
 }
@@ -62,50 +62,55 @@ type port struct {
 func ServePort(listener net.Listener, cfg PortConfig, deps PortDeps) {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	p, open := &port{cfg, deps}, new(accepted)
+	p, open := &port{cfg, deps}, &accepted{limit: cfg.MaxSockets, full: deps.Full}
 	for raw := range arriving(ctx, listener, deps.Clock) {
-		if s := open.socket(raw, cfg.MaxSockets, deps.Full); s != nil {
-			go p.admit(ctx, s)
-		}
+		go p.admit(ctx, open.socket(raw))
 	}
 }
 
 func (p *port) admit(ctx context.Context, s *socket) {
-	conn := &peeked{blocking: blocking{s}}
-	v := p.Auth.AcceptPlain(conn)
-	if v == nil {
+	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
+	keepAlive(s)
+	first, err := p.firstByte(s)
+	if err != nil {
+		_ = s.Close()
 		return
 	}
-	defer context.AfterFunc(ctx, func() { _ = v.Close() })()
-	keepAlive(s)
-	inside := p.inside(s.RemoteAddr())
-	if inside && p.Plain && p.Anonymous {
-		v.MarkAuthenticated()
-	}
-	switch first, err := conn.peek(); {
-	case err != nil:
-		_ = v.Close()
-	case !inside:
-		p.refuse(v, s, ErrOutside)
-	case first == beginsTLS:
-		v.MarkAuthenticated() // it counts as a handshake from here on
-		if p.handshake(ctx, conn) != nil {
-			_ = v.Close()
+	if first == beginsTLS && p.inside(s) {
+		if p.handshake(ctx, blocking{s}) != nil {
+			_ = s.Close()
 		}
+		return
+	}
+	switch v := p.Auth.AcceptPlain(blocking{s}); {
+	case v == nil:
+	case !p.inside(s):
+		p.refuse(v, s, ErrOutside)
 	case p.Plain:
+		if p.Anonymous {
+			v.MarkAuthenticated()
+		}
 		p.Serve(v)
 	default:
 		p.refuse(v, s, ErrPlain)
 	}
 }
 
-func (p *port) inside(remote net.Addr) bool {
-	if len(p.From) == 0 {
-		return true
+// firstByte waits until the client speaks.
+func (p *port) firstByte(s *socket) (byte, error) {
+	timer := p.Clock.AfterFunc(secure.AuthTimeout, func() { _ = s.Close() })
+	defer timer.Stop()
+	if err := s.readProxyHeader(p.Proxies, p.Auth.Report); err != nil {
+		return 0, err
 	}
-	at, _ := netip.ParseAddrPort(remote.String()) // the zero address is in no network
-	return slices.ContainsFunc(p.From, func(network netip.Prefix) bool { return network.Contains(at.Addr().WithZone("")) })
+	if p.Plain && p.Anonymous && p.inside(s) {
+		timer.Stop()
+		s.Keep()
+	}
+	return s.peek()
 }
+
+func (p *port) inside(s *socket) bool { return len(p.From) == 0 || within(p.From, s.RemoteAddr()) }
 
 // refuse reads on until the peer closes, or the GatewayConn's time is up. Unread bytes would cause a reset, which discards the answer.
 func (p *port) refuse(v *secure.GatewayConn, s *socket, why error) {
@@ -130,29 +135,6 @@ func (p *port) handshake(ctx context.Context, socket net.Conn) error {
 		incoming.End()
 		return err
 	}
-	if v := p.Auth.AcceptTLS(incoming, gatewayConn(conn, limited), conn.ConnectionState().PeerCertificates); v != nil {
-		p.Serve(v)
-	}
+	p.Serve(p.Auth.AcceptTLS(incoming, gatewayConn(conn, limited), conn.ConnectionState().PeerCertificates))
 	return nil
-}
-
-// peeked is a socket whose first byte can be read twice.
-type peeked struct {
-	blocking
-	unread []byte
-}
-
-func (p *peeked) peek() (byte, error) {
-	p.unread = make([]byte, 1)
-	_, err := io.ReadFull(p.socket, p.unread)
-	return p.unread[0], err
-}
-
-func (p *peeked) Read(b []byte) (int, error) {
-	if len(p.unread) == 0 {
-		return p.Conn.Read(b)
-	}
-	n := copy(b, p.unread)
-	p.unread = p.unread[n:]
-	return n, nil
 }

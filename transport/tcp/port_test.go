@@ -110,9 +110,33 @@ func TestPortBoundsItsSockets(t *testing.T) {
 			return conn.SetDeadline(time.Time{}) == nil
 		}
 		first := listener.dial()
+		synctest.Wait()
 		require.False(t, stays(listener.dial()))
 		_, _ = first.Write([]byte{22})
 		require.False(t, stays(first), "its handshake takes too long")
 		require.True(t, stays(listener.dial()))
 	})
+}
+
+func TestOnlyTrustedProxiesNameTheirClients(t *testing.T) {
+	const v1, v2 = "PROXY TCP4 192.0.2.7 10.0.0.2 5 6\r\n", "\r\n\r\n\x00\r\nQUIT\n"
+	networks := func(text string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(text)} }
+	for name, c := range map[string]struct{ proxies, header, want string }{
+		"version 1":    {"10.0.0.1/32", v1, "*"},
+		"version 2":    {"10.0.0.1/32", v2 + "\x21\x11\x00\x0c\xc0\x00\x02\x07\x0a\x00\x00\x02\x00\x05\x00\x06", "*"},
+		"health check": {"10.0.0.1/32", v2 + "\x20\x00\x00\x00", tcp.ErrOutside.Error()},
+		"two headers":  {"10.0.0.1/32", "PROXY TCP4 10.0.0.1 10.0.0.2 5 6\r\n" + v1, tcp.ErrOutside.Error()},
+		"no header":    {"10.0.0.1/32", "", ""},
+		"not trusted":  {"10.0.0.9/32", v1, tcp.ErrOutside.Error()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				listener, _ := echoPort(t, tcp.PortConfig{Plain: true, From: networks("192.0.2.0/24"), Proxies: networks(c.proxies)})
+				conn := listener.dial()
+				go func() { _, _ = io.WriteString(conn, c.header+"*") }()
+				answer, _ := io.ReadAll(conn)
+				require.Equal(t, c.want, string(answer))
+			})
+		})
+	}
 }

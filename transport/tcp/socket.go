@@ -1,7 +1,9 @@
 package tcp
 
 import (
+	"io"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 )
@@ -12,8 +14,14 @@ type socket struct {
 	net.Conn
 	// heard is set when bytes arrive.
 	heard atomic.Bool
-	// closed, if not nil, is called after each Close.
-	closed func()
+	// table counts the socket if the peer has dialed, and is nil otherwise. Its mu guards host and known.
+	table *accepted
+	host  netip.Prefix
+	known bool
+	// proxied is the client's address if a proxy has named one, and otherwise nil.
+	proxied net.Addr
+	// unread is what Read returns first.
+	unread []byte
 
 	mu sync.Mutex
 	// queued waits for the goroutine. unwritten also counts what the goroutine is writing, and is at most limit.
@@ -28,12 +36,39 @@ type socket struct {
 func newSocket(conn net.Conn) *socket { return &socket{Conn: conn, limit: clientBacklog} }
 
 func (s *socket) Read(p []byte) (int, error) {
+	if len(s.unread) > 0 {
+		n := copy(p, s.unread)
+		s.unread = s.unread[n:]
+		return n, nil
+	}
 	n, err := s.Conn.Read(p)
 	if n > 0 {
 		s.heard.Store(true)
 	}
 	return n, err
 }
+
+// peek waits for the next byte, and leaves it for Read.
+func (s *socket) peek() (byte, error) {
+	if len(s.unread) == 0 {
+		next := make([]byte, 1)
+		if _, err := io.ReadFull(s, next); err != nil {
+			return 0, err
+		}
+		s.unread = next
+	}
+	return s.unread[0], nil
+}
+
+func (s *socket) RemoteAddr() net.Addr {
+	if s.proxied != nil {
+		return s.proxied
+	}
+	return s.Conn.RemoteAddr()
+}
+
+// Keep implements secure.Keeper.
+func (s *socket) Keep() { s.table.keep(s, false /* isNode */) }
 
 // Write fails only if too much waits. It leaves the errors of the network to Read, which first gets the peer's reason for closing.
 func (s *socket) Write(p []byte) (int, error) {
@@ -57,8 +92,8 @@ func (s *socket) Write(p []byte) (int, error) {
 }
 
 func (s *socket) Close() error {
-	if s.closed != nil {
-		defer s.closed()
+	if s.table != nil {
+		defer s.table.release(s)
 	}
 	return s.Conn.Close()
 }

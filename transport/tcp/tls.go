@@ -111,9 +111,6 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err 
 		if m.auth.HasGateway() {
 			pointToTLS(socket, err)
 		}
-		if limited.left == maxHandshake && ctx.Err() == nil {
-			incoming.Withdraw()
-		}
 		return Secured{}, err
 	}
 	peer, err := m.auth.Admit(incoming, socket.RemoteAddr(), conn.ConnectionState().PeerCertificates)
@@ -132,6 +129,11 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err 
 
 // arrive waits until the handshake of a socket may begin. The caller must end the Incoming.
 func arrive(ctx context.Context, auth *secure.Authenticator, socket net.Conn) (*secure.Incoming, error) {
+	if s, can := socket.(interface{ peek() (byte, error) }); can { // a silent peer, such as a health check, begins no handshake
+		if _, err := s.peek(); err != nil {
+			return nil, err
+		}
+	}
 	incoming, err := auth.BeginHandshake(context.Background(), socket.RemoteAddr(), true /* verified */, secure.WeightTCP)
 	if err == nil {
 		err = incoming.Proceed(ctx.Done())
