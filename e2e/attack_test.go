@@ -44,6 +44,10 @@ func BenchmarkAttacks(b *testing.B) {
 			for range b.N {
 				c := attacked(b, a)
 				others := c.Client(b, as(c, "other")...)
+				stop := func() {}
+				if a.gateways {
+					stop = newcomers(b, c)
+				}
 				var attackers []*harness.Process
 				for _, name := range a.processes() {
 					attackers = append(attackers, attacker(b, c, name, 0))
@@ -52,6 +56,7 @@ func BenchmarkAttacks(b *testing.B) {
 				began, used := time.Now(), processorTime(b, attackers)
 				during := measure(b, c, others, span, span/3)
 				share := (processorTime(b, attackers) - used) / time.Since(began).Seconds()
+				stop()
 				for _, p := range attackers {
 					require.False(b, p.Ended(), "an attacker has ended: %s", p.Output())
 					p.Kill(b)
@@ -80,8 +85,8 @@ func BenchmarkAttacks(b *testing.B) {
 // attacked starts a cluster with rights for the attacker, for others, and for an operator.
 func attacked(b *testing.B, a attack) *harness.Cluster {
 	b.Helper()
-	c := harness.StartCluster(b, harness.Options{})
-	rules := [][]string{{"operator", "/", "admin"}, {"other", "/other", "admin"}}
+	c := harness.StartCluster(b, harness.Options{Redis: true, Serve: []string{"--redis-anonymous="}})
+	rules := [][]string{{"operator", "/", "admin"}, {"other", "/other", "admin"}, {"other", "/redis/0", "acquire"}}
 	if a.rights != "" {
 		rules = append(rules, []string{"hostile", "/hostile", a.rights})
 	}
@@ -112,13 +117,14 @@ func attacker(b *testing.B, c *harness.Cluster, name string, cores float64) *har
 	b.Helper()
 	self, err := os.Executable()
 	require.NoError(b, err)
-	var addresses, admins []string
+	var addresses, admins, redis []string
 	for _, n := range c.Nodes {
 		addresses, admins = append(addresses, n.Address), append(admins, n.Admin)
+		redis = append(redis, n.Redis)
 	}
 	p := harness.Start(b, harness.Command{Path: self, Env: []string{
 		envRole + "=" + roleAttacker, envPath + "=" + name, "LOCKSTEP_DATA=" + filepath.Join(c.Data, "hostile"),
-		envResource + "=" + strings.Join(addresses, ","), envAdmins + "=" + strings.Join(admins, ","),
+		envResource + "=" + strings.Join(addresses, ","), envAdmins + "=" + strings.Join(admins, ","), envRedis + "=" + strings.Join(redis, ","),
 		envTTL + "=" + strconv.FormatFloat(cores, 'f', 3, 64), client.EnvTransport + "=" + string(attackersTransport()),
 	}})
 	p.Line(b, "attacking")

@@ -37,6 +37,7 @@ import (
 const (
 	roleAttacker = "attacker"
 	envAdmins    = "LOCKSTEP_E2E_ADMINS"
+	envRedis     = "LOCKSTEP_E2E_REDIS"
 	// harmless is the program beside which the client's times are compared with those during an attack.
 	harmless = "harmless"
 )
@@ -51,6 +52,8 @@ type attack struct {
 	together []string
 	// prepares is set if run takes locks first, as everybody may. It then calls begin in each raid.
 	prepares bool
+	// gateways is set for an attack on HTTP or Redis. New clients of both must get their locks meanwhile.
+	gateways bool
 }
 
 var attacks = []attack{
@@ -82,6 +85,10 @@ var attacks = []attack{
 	}},
 	{name: "slow handshakes over TCP", run: (*hostile).slowHandshakes},
 	{name: "useless frames over TCP", run: (*hostile).uselessFrames},
+	{name: "gateway: frames of HTTP2", run: (*hostile).http2Frames, gateways: true},
+	{name: "gateway: costly bodies", run: (*hostile).costlyBodies, gateways: true},
+	{name: "gateway: silent sockets", run: (*hostile).silentSockets, gateways: true},
+	{name: "gateway: Redis pipelines", run: (*hostile).redisPipelines, gateways: true},
 	{name: "five at once", rights: "admin", together: []string{
 		"random requests", "requests for deep paths", "locks and values left behind", "watches", "handshakes",
 	}},
@@ -107,8 +114,8 @@ func (a attack) processes() (names []string) {
 // hostile is the attacker.
 type hostile struct {
 	network transport.Network
-	// nodes and admins are the addresses of the nodes, and of their admin HTTP servers.
-	nodes, admins []string
+	// nodes, admins and redis are the addresses of the nodes, of their admin HTTP servers and of their Redis ports.
+	nodes, admins, redis []string
 	// preparing is the number of raids that have not begun to attack.
 	preparing atomic.Int32
 	// say says that the attack begins, once. Then the measurement does, too.
@@ -138,6 +145,7 @@ func runAttacker() error {
 	for _, a := range attacks {
 		if a.name == name {
 			h := &hostile{network: network, nodes: strings.Split(os.Getenv(envResource), ","), admins: strings.Split(os.Getenv(envAdmins), ",")}
+			h.redis = strings.Split(os.Getenv(envRedis), ",")
 			h.say = sync.OnceFunc(func() { fmt.Println("attacking") })
 			if !a.prepares {
 				h.say()

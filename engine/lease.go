@@ -55,6 +55,15 @@ func (e *Engine) WaitingLease(secretHash [32]byte) (id SessionID, waits bool) {
 	return s.id, s.waiters > 0
 }
 
+// HasLease reports whether a principal has a lease with a secret, or whether that secret has a receipt.
+func (e *Engine) HasLease(principal string, secretHash [32]byte) bool {
+	if s, found := e.findLease(secretHash); found {
+		return s.client.Principal == principal
+	}
+	_, used := e.receiptOf(secretHash)
+	return used
+}
+
 func (e *Engine) findLease(secretHash [32]byte) (*session, bool) {
 	id, found := e.leaseBySecret[secretHash]
 	if !found {

@@ -3,6 +3,7 @@ package engine
 import (
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
+	"lockstep/engine/rights"
 	"lockstep/internal/probe"
 )
 
@@ -106,6 +107,9 @@ func (e *Engine) setValue(s *session, c *SetValue) Result {
 	if refusal := e.mayWrite(c.Path, c.Token); refusal != nil {
 		return refusal
 	}
+	if e.speaksForAnother(s, l, c) && !e.rightsOf(s).May(rights.Force, c.Path) {
+		return e.lacksAt(rights.Force, c.Path)
+	}
 	if c.Checked && c.Version != l.version() {
 		probe.Reached(probe.EngineRefusedAnOldVersion)
 		return e.refuse(ReasonVersion)
@@ -123,6 +127,17 @@ func (e *Engine) setValue(s *session, c *SetValue) Result {
 	}
 	version := e.writeValue(s, c)
 	return &ValueSet{Version: version, Position: e.position()}
+}
+
+// speaksForAnother reports whether a permitted write sets or replaces a value that goes with the grant of another principal. Such a
+// value is the holder's own statement, on which elections and Terraform's locks rely, and every reader knows the token.
+func (e *Engine) speaksForAnother(s *session, l *lock, c *SetValue) bool {
+	if c.Token == 0 || !c.GoesWithGrant && (l.value == nil || l.value.Grant == 0) {
+		return false
+	}
+	g, _ := l.holders.get(c.Token)
+	holder, found := e.sessions.Get(g.session)
+	return found && holder.client.Principal != s.client.Principal
 }
 
 // writeValue writes a value that is not empty, after all checks.

@@ -53,6 +53,9 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	retry := serve.Retry{Clock: c.conn.clock, Deadline: c.conn.clock.Now().Add(retryDeadline)}
 	answer, err := retry.Do(ctx, func(bool) (*lockstepv1.NodeFrame, error) { return c.attempt(ctx, f) })
+	if codeOf(err) == lockstepv1.Code_CODE_NO_LEADER { // a load balancer chooses another node only for a new connection
+		c.conn.closeAfter(&c.out, c.out.multiplexed)
+	}
 	doubt, inDoubt := errors.AsType[*serve.InDoubtError](err)
 	switch {
 	case !inDoubt:
@@ -111,6 +114,20 @@ func (c *call) chargeQuota() error {
 	}
 	c.counted = true
 	return c.charged.Charge()
+}
+
+// work runs a task when the principal's share of CPU time allows, and charges its cost. It returns an error if the request ends first.
+func (c *call) work(cost time.Duration, task func()) error {
+	for c.Err() == nil {
+		from, err := c.conn.caller(c.peer) // a change of leader ends the last one
+		if err != nil {
+			return err
+		}
+		if from.Work(c, func() time.Duration { task(); return cost }) {
+			return nil
+		}
+	}
+	return context.Cause(c)
 }
 
 // sleep waits for d. It returns false if ctx ends first.

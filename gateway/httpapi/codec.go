@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -53,6 +54,51 @@ func appendJSON(dst []byte, m proto.Message) ([]byte, error) {
 	out := bytes.NewBuffer(dst)
 	err = cmp.Or(err, json.Compact(out, spaced))
 	return append(out.Bytes(), '\n'), err
+}
+
+const (
+	// bytesPerValue bounds what a body decodes to: it may have one field or list element for this many bytes of the largest body.
+	bytesPerValue = 12
+	// freeValues is how many of them the quota of requests covers. A request with more costs its principal costPerValue for each.
+	freeValues   = 128
+	costPerValue = 2 * time.Microsecond
+	// costPerDescription is the cost of each part of a description of the API, besides its length.
+	costPerDescription = 200 * time.Microsecond
+)
+
+// decode decodes a request within the bounds for a method whose body has at most maxBytes.
+func (c *call) decode(in *input, m proto.Message, maxBytes int64) error {
+	values := in.values(m)
+	if most := int(maxBytes / bytesPerValue); values > most {
+		return failure(connect.CodeResourceExhausted, "too_large", "the body has too many fields and list elements: send at most %d", most)
+	}
+	if values <= freeValues {
+		return in.decode(m)
+	}
+	var malformed error
+	if err := c.work(time.Duration(values)*costPerValue, func() { malformed = in.decode(m) }); err != nil {
+		return err
+	}
+	return malformed
+}
+
+// values returns how many fields and list elements the request has at most.
+func (in *input) values(m proto.Message) (n int) {
+	if !in.json {
+		return transport.CountValues(in.data, m.ProtoReflect().Descriptor())
+	}
+	quoted := false
+	for i := 0; i < len(in.data); i++ {
+		switch b := in.data[i]; {
+		case b == '"':
+			quoted = !quoted
+		case b == '\\':
+			i++
+		case !quoted && (b == ',' || b == '{' || b == '['):
+			n++
+		}
+	}
+	return n
 }
 
 // decode refuses unknown fields: a misspelled condition must not be ignored.

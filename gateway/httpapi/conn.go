@@ -24,15 +24,24 @@ type clientConn struct {
 	node    Node
 	address string
 	clock   clockwork.Clock
-	// rejectedBefore is set once a request on this connection has been rejected; see answerAndClose.
+	// rejectedBefore is set once a request on this connection has been rejected; see closeAfter.
 	rejectedBefore atomic.Bool
 	// uncharged counts the requests in progress that are not charged to any principal.
 	uncharged atomic.Int32
 
-	// mu guards callers and closed. Once closed is set, every caller is closed, and no new one is added.
+	// spent is the cost of the input that is neither charged to budgets nor covered by requests. Only Read uses frames.
+	spent   atomic.Int64
+	budgets *budgets
+	frames  frameCounter
+	// loggedIn is closed when the connection has its first caller, and done by Close.
+	loggedIn, done chan struct{}
+
+	// mu guards the rest. Once closed is set, every caller is closed, and no new one is added.
 	mu      sync.Mutex
 	callers map[transport.Peer]*caller
 	closed  bool
+	// payer is the principal of the last request.
+	payer string
 }
 
 type connKey struct{}
@@ -50,21 +59,26 @@ func (cc *clientConn) beginUncharged() {
 }
 
 // answerAndClose sends a response that is not charged to any principal, and closes the connection. The node's limit on
-// handshakes therefore also limits these responses. With HTTP/2, only the second such response closes the connection, because
-// curl 7.88 loses the body of a response that follows a GOAWAY.
+// handshakes therefore also limits these responses.
 func answerAndClose(w http.ResponseWriter, r *http.Request, write func()) {
 	cc := connOf(r)
 	defer cc.uncharged.Add(-1)
 	cc.beginUncharged()
-	if r.ProtoMajor == 1 || cc.rejectedBefore.Swap(true) {
-		w.Header().Set("Connection", "close")
-	}
+	cc.closeAfter(w, r.ProtoMajor > 1)
 	if r.ProtoMajor > 1 { // otherwise the connection has a deadline
 		control := http.NewResponseController(w)
 		_ = control.SetWriteDeadline(cc.clock.Now().Add(readTimeout))
 		defer control.Flush() //nolint:errcheck // fails only if the client is gone
 	}
 	write()
+}
+
+// closeAfter closes the connection after a response. With HTTP/2, only the second call does, because curl 7.88 loses the body of a
+// response that follows a GOAWAY.
+func (cc *clientConn) closeAfter(w http.ResponseWriter, multiplexed bool) {
+	if !multiplexed || cc.rejectedBefore.Swap(true) {
+		w.Header().Set("Connection", "close")
+	}
 }
 
 // caller is a serve.Caller with the sessions that it has bound.
@@ -128,6 +142,7 @@ func (cc *clientConn) caller(peer transport.Peer) (*caller, error) {
 	if cc.closed {
 		return nil, net.ErrClosed
 	}
+	cc.payer = peer.Principal
 	if c := cc.callers[peer]; c != nil && !c.Ended() {
 		return c, nil
 	}
@@ -139,6 +154,7 @@ func (cc *clientConn) caller(peer transport.Peer) (*caller, error) {
 	cc.MarkAuthenticated()
 	if cc.callers == nil {
 		cc.callers = map[transport.Peer]*caller{}
+		close(cc.loggedIn)
 	}
 	cc.callers[peer] = &caller{Caller: admitted}
 	return cc.callers[peer], nil
@@ -160,6 +176,9 @@ func (cc *clientConn) admit(peer transport.Peer) (*serve.Caller, error) {
 // Close implements net.Conn.
 func (cc *clientConn) Close() error {
 	cc.mu.Lock()
+	if !cc.closed {
+		close(cc.done)
+	}
 	cc.closed = true
 	for _, c := range cc.callers {
 		c.Close()

@@ -20,7 +20,7 @@ import (
 const (
 	defaultTTL = 30 * time.Second
 	headerKey  = "Idempotency-Key"
-	// minKey is the minimum length of an idempotency key. A shorter one could be guessed.
+	// minKey is the minimum length of an idempotency key. A shorter one could be used twice by chance.
 	minKey = 16
 	// quotaBackoff is how long a waiting lease pauses when its principal is over its request quota.
 	quotaBackoff = 250 * time.Millisecond
@@ -68,9 +68,12 @@ func (c *call) leaseFor(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.A
 		hold = cmp.Or(hold, defaultTTL)
 	}
 	request := &lockstepv1.AcquireLease{
-		Secret: []byte(cmp.Or(m.GetSecret(), hex.EncodeToString(key))), Label: m.GetLabel(), Path: m.GetPath(), Of: m.GetOf(),
+		Secret: []byte(m.GetSecret()), Label: m.GetLabel(), Path: m.GetPath(), Of: m.GetOf(),
 		WaitNs: max(-1, int64(m.GetWaitMs())*1e6), HoldNs: int64(hold), DelayNs: int64(m.GetDelayMs()) * 1e6,
 		Priority: m.GetPriority(), And: m.GetAnd(), Data: []byte(m.GetValue()), IfVersion: m.IfVersion,
+	}
+	if m.GetSecret() == "" && key != nil { // proxies log the key, so its secret must be useless to other principals
+		request.Secret = hex.AppendEncode([]byte(serve.ScopedPrefix), key)
 	}
 	if request.GetLabel() == "" {
 		request.Label = c.label(cmp.Or(c.header.Get("User-Agent"), "HTTP"))

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"fmt"
+	"net/http"
 
 	"connectrpc.com/connect"
 	"connectrpc.com/grpcreflect"
@@ -44,10 +45,14 @@ func routes() map[string]route {
 	}
 	reflector := grpcreflect.NewStaticReflector(services...)
 	path, handler := grpcreflect.NewHandlerV1(reflector, readLimit(maxReflection))
-	all[path+"ServerReflectionInfo"] = route{Handler: handler, maxBytes: maxReflection, serverStreams: true, clientStreams: true}
+	all[path+"ServerReflectionInfo"] = reflectionRoute(handler)
 	path, handler = grpcreflect.NewHandlerV1Alpha(reflector, readLimit(maxReflection))
-	all[path+"ServerReflectionInfo"] = route{Handler: handler, maxBytes: maxReflection, serverStreams: true, clientStreams: true}
+	all[path+"ServerReflectionInfo"] = reflectionRoute(handler)
 	return all
+}
+
+func reflectionRoute(handler http.Handler) route {
+	return route{Handler: handler, maxBytes: maxReflection, serverStreams: true, clientStreams: true, describes: true}
 }
 
 // readLimit limits the size of a message. It also disables compression, so that a small request cannot expand into a large one.
@@ -58,6 +63,7 @@ func readLimit(maxBytes int) connect.HandlerOption {
 func routeOf(m protoreflect.MethodDescriptor) route {
 	to := route{maxBytes: maxBody, serverStreams: m.IsStreamingServer()}
 	requests, responses := typeOf(m.Input()), typeOf(m.Output())
+	to.request = frameOf(requests.New().Interface()).BodyName()
 	if m.Name() == "SetACL" {
 		to.maxBytes = maxACLBody
 	}
@@ -66,7 +72,7 @@ func routeOf(m protoreflect.MethodDescriptor) route {
 	if to.serverStreams {
 		stream := func(ctx context.Context, in *input, out *connect.ServerStream[output]) error {
 			c, request := callOf(ctx), requests.New().Interface()
-			if err := in.decode(request); err != nil {
+			if err := c.decode(in, request, to.maxBytes); err != nil {
 				return toConnectError(err)
 			}
 			return toConnectError(c.stream(ctx, request, func(m proto.Message) error { return out.Send(&output{m}) }))
@@ -75,11 +81,11 @@ func routeOf(m protoreflect.MethodDescriptor) route {
 		return to
 	}
 	unary := func(ctx context.Context, in *input) (*output, error) {
-		request := requests.New().Interface()
-		if err := in.decode(request); err != nil {
+		c, request := callOf(ctx), requests.New().Interface()
+		if err := c.decode(in, request, to.maxBytes); err != nil {
 			return nil, toConnectError(err)
 		}
-		response, err := callOf(ctx).answer(ctx, request, responses)
+		response, err := c.answer(ctx, request, responses)
 		return &output{response}, toConnectError(err)
 	}
 	to.Handler = connect.NewUnaryHandlerSimple(pathOf(m), unary, options)

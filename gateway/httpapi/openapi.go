@@ -19,8 +19,7 @@ const openAPIPath = "/openapi.json"
 // object is a JSON object.
 type object = map[string]any
 
-// serveOpenAPI needs no credentials, because the document is the same for all clusters.
-func serveOpenAPI(w http.ResponseWriter) {
+func serveOpenAPI(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(openAPIDocument()) // fails only if the client is gone
 }

@@ -17,8 +17,10 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/jonboulle/clockwork"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/ratelimit"
 	"lockstep/nodes/group/watch"
 	"lockstep/nodes/serve"
 	"lockstep/transport"
@@ -72,6 +74,7 @@ type Server struct {
 	routes   map[string]route
 	http     *http.Server
 	listener listener
+	budgets  budgets
 }
 
 // route is the handler and the limits for one URL path.
@@ -81,11 +84,16 @@ type route struct {
 	maxBytes int64
 	// serverStreams is set if the response is a stream, and clientStreams if the request is one, too.
 	serverStreams, clientStreams bool
+	// request is the name of the method's request in ClientFrame, if it has one.
+	request protoreflect.Name
+	// describes is set if the response is a description of the API, for which Handle charges nothing.
+	describes bool
 }
 
 // New starts a Server. The caller must call Close. clock must be the clock that connections use for their deadlines.
 func New(cfg Config, node Node, clock clockwork.Clock, logger *slog.Logger) *Server {
 	s := &Server{cfg: cfg, node: node, clock: clock, routes: routes()}
+	s.budgets.of = map[string]*ratelimit.TokenBucket{}
 	s.listener = listener{conns: make(chan net.Conn), closed: make(chan struct{})}
 	s.http = &http.Server{
 		Handler: recoverPanics(http.HandlerFunc(s.serve), logger), ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
@@ -108,8 +116,12 @@ func New(cfg Config, node Node, clock clockwork.Clock, logger *slog.Logger) *Ser
 func (s *Server) Serve(conn Conn) {
 	// net/http sets no deadline until it knows the protocol, so a silent peer could keep the connection forever.
 	_ = conn.SetReadDeadline(s.clock.Now().Add(readTimeout)) // fails only if the connection is closed
+	cc := &clientConn{
+		Conn: conn, node: s.node, clock: s.clock, address: conn.RemoteAddr().String(),
+		budgets: &s.budgets, loggedIn: make(chan struct{}), done: make(chan struct{}),
+	}
 	select {
-	case s.listener.conns <- &clientConn{Conn: conn, node: s.node, clock: s.clock, address: conn.RemoteAddr().String()}:
+	case s.listener.conns <- cc:
 	case <-s.listener.closed:
 		_ = conn.Close()
 	}
@@ -120,13 +132,9 @@ func (s *Server) Close() {
 	_ = s.http.Close() // closing the listener never fails
 }
 
-// serve handles every request. It reads no body before it has authenticated the client and reserved the memory.
+// serve handles every request. It reads no body before it has authenticated the client, checked its rights and reserved the memory.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	if !s.handleCORS(w, r) {
-		return
-	}
-	if r.URL.Path == openAPIPath && r.Method == http.MethodGet {
-		answerAndClose(w, r, func() { serveOpenAPI(w) })
 		return
 	}
 	c, err := connOf(r).newCall(w, r)
@@ -139,9 +147,16 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = c.begin(w, r, to)
 	}
+	if reasonOf(err) != 0 {
+		writeError(&c.out, r, err) // the request is charged, so the connection may stay
+		return
+	}
 	if err != nil {
 		reject(w, r, err)
 		return
+	}
+	if to.describes {
+		c.out.pace = func() error { return c.work(costPerDescription, func() {}) }
 	}
 	r = r.WithContext(c)
 	if !to.clientStreams {
@@ -156,10 +171,16 @@ func (c *call) begin(w http.ResponseWriter, r *http.Request, to route) (err erro
 	if size < 0 {
 		size, r.Body = to.maxBytes, http.MaxBytesReader(w, r.Body, to.maxBytes)
 	}
-	if to.serverStreams {
+	if to.serverStreams || to.describes {
 		err = c.chargeQuota()
 	}
-	err = cmp.Or(err, c.reserve(int(size)+requestOverhead))
+	err = cmp.Or(err, c.reserve(requestOverhead))
+	if err == nil {
+		err = c.charged.Permit(c, to.request, r.ContentLength)
+	}
+	if err == nil {
+		err = c.reserve(int(size) + requestOverhead)
+	}
 	if err != nil || to.clientStreams {
 		return err
 	}
@@ -167,7 +188,9 @@ func (c *call) begin(w http.ResponseWriter, r *http.Request, to route) (err erro
 	if err != nil {
 		return err
 	}
-	c.charged.WaitToDecode(c, len(c.body))
+	if err := c.charged.WaitToDecode(c, len(c.body)); err != nil {
+		return err
+	}
 	return c.reserve(len(c.body) + requestOverhead)
 }
 
@@ -184,6 +207,7 @@ func (c *call) reserve(bytes int) error {
 func (c *call) end() {
 	_ = c.chargeQuota() // it is too late to reject the request
 	_ = c.reserve(0)    // releasing never fails
+	c.conn.credit(len(c.body))
 }
 
 // readBody reads a body whose size is bounded.
@@ -217,6 +241,8 @@ func (s *Server) route(r *http.Request) (route, error) {
 	switch {
 	case isTerraform(r):
 		to = route{Handler: http.HandlerFunc(terraform), maxBytes: maxBody}
+	case r.URL.Path == openAPIPath && r.Method == http.MethodGet:
+		to = route{Handler: http.HandlerFunc(serveOpenAPI), describes: true}
 	case !found && grpc:
 		return to, failure(connect.CodeUnimplemented, "unknown_method", "there is no method %.100q: server reflection lists them", r.URL.Path)
 	case !found && strings.HasPrefix(r.URL.Path, "/terraform/"):

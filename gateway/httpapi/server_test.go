@@ -93,7 +93,8 @@ func TestMalformedRequestsCountTowardsTheQuota(t *testing.T) {
 
 func TestTheDescriptionHasEveryMethodAndEachIsServed(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
-		d := b.user("", "n1").send(http.MethodGet, openAPIPath, nil)
+		require.Equal(t, "401 unauthenticated", b.user("", "n1").send(http.MethodGet, openAPIPath, nil).outcome)
+		d := b.user("a", "n1").send(http.MethodGet, openAPIPath, nil)
 		require.Contains(t, d.field("components", "schemas", "LeaseServiceAcquireRequest", "properties", "ttlMs", "description"), "30 seconds")
 		for _, name := range regexp.MustCompile(`#/components/schemas/([\w.]+)`).FindAllStringSubmatch(d.body, -1) {
 			require.Contains(t, d.body, `"`+name[1]+`":{`)

@@ -52,3 +52,15 @@ func TestTerraformLocksAState(t *testing.T) {
 		a.state("400 invalid", "LOCK", "")
 	})
 }
+
+func TestOthersCannotRewriteTerraformsLock(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow("")
+		a := b.user("a", "n1")
+		a.state("200", "LOCK", "one")
+		other, _, header := b.user("b", "n2").open()
+		token := other.want("200", "Lock/Explain", `{"path":"/open/prod"}`).field("explanation", "lock", "value", "grant")
+		other.want("403 forbidden", "Lock/SetValue", `{%s,"path":"/open/prod","token":%s,"data":"e30="}`, header(1), token)
+		a.state("200", "UNLOCK", "one")
+	})
+}

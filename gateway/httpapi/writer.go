@@ -16,6 +16,8 @@ type writer struct {
 	charged *serve.Caller
 	// multiplexed is set for HTTP/2, where a client can stall a single response. With HTTP/1.1, the connection's write deadline suffices.
 	multiplexed bool
+	// pace, if not nil, waits before each write. An error aborts the response.
+	pace func() error
 }
 
 // WriteHeader adds a reason to the errors that package connect generates itself.
@@ -27,6 +29,9 @@ func (w *writer) WriteHeader(status int) {
 }
 
 func (w *writer) Write(p []byte) (n int, err error) {
+	if w.pace != nil && w.pace() != nil {
+		panic(http.ErrAbortHandler)
+	}
 	if w.multiplexed {
 		w.setDeadline(w.clock.Now().Add(writeTimeout))
 	}

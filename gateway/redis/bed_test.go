@@ -68,6 +68,7 @@ func (b *bed) close() {
 	for _, s := range b.servers {
 		s.Close()
 		assert.Empty(b.t, s.links.byPeer)
+		assert.Empty(b.t, s.links.windows)
 	}
 	clock.Sleep(5 * time.Second)
 	assert.Nil(b.t, b.bug.Load())
@@ -82,6 +83,9 @@ func (b *bed) close() {
 }
 
 func (b *bed) serve(node string, cfg Config) {
+	if old := b.servers[node]; old != nil {
+		old.Close()
+	}
 	b.servers[node] = New(cfg, b.Node(node), b.Clocks(), slog.New(slog.NewTextHandler(b, nil)))
 }
 

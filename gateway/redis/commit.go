@@ -17,8 +17,12 @@ const maxBatchRounds = 3
 
 // pipeline executes commands on keys, and replies to them. As many as possible share a transaction, and therefore a log entry.
 func (c *conn) pipeline(calls []call) {
+	transact := c.transact
+	if len(calls) >= longPipeline {
+		transact = c.transactInTurn
+	}
 	for limit := len(calls); len(calls) > 0 && c.active(); {
-		n, err := c.transact(calls[:min(limit, len(calls))])
+		n, err := transact(calls[:min(limit, len(calls))])
 		switch {
 		case err == nil:
 			c.send(c.txn.replies)

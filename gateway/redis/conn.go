@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 )
 
@@ -37,6 +38,9 @@ type conn struct {
 	ahead readAhead
 	// closing is set once the connection accepts no more commands. It is never cleared.
 	closing bool
+	// refusing is the result of inOutage. interrupted is set by interrupt.
+	refusing    bool
+	interrupted atomic.Bool
 
 	// login is nil until the client has authenticated. Until then, unauthCommands counts its commands, and authErr is the reply to them.
 	login          *login
@@ -78,6 +82,7 @@ func (c *conn) serve() {
 		c.keepPartial(rest)
 		c.out.flush()
 		c.payDebt()
+		c.closing = c.closing || c.refusing
 	}
 }
 
@@ -87,7 +92,10 @@ func (c *conn) active() bool {
 }
 
 // interrupt ends the wait for the next command. Any goroutine may call it.
-func (c *conn) interrupt() { _ = c.socket.SetReadDeadline(time.Unix(1, 0)) }
+func (c *conn) interrupt() {
+	c.interrupted.Store(true)
+	_ = c.socket.SetReadDeadline(time.Unix(1, 0))
+}
 
 // closeWith replies with an error, and marks the connection for closing.
 func (c *conn) closeWith(why error) {
@@ -169,6 +177,8 @@ func (c *conn) executeAll(in []byte) (rest []byte) {
 func (c *conn) execute(calls []call) int {
 	first := calls[0]
 	switch {
+	case c.inOutage():
+		c.out.reply(failure(errOutage))
 	case c.login == nil && !c.allowUnauthenticated(first):
 	case c.multi.open && !first.noQueue:
 		c.out.reply(c.enqueue(first))

@@ -1,36 +1,76 @@
 package redis
 
 import (
+	"fmt"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 func TestWithoutALeaderCommandsWaitForTwoSeconds(t *testing.T) {
-	inBed(t, func(t *testing.T, b *bed) {
-		node := b.Followers()[0]
-		c := b.dial("a", node)
-		require.Equal(t, "+OK", c.do("SET held v"))
-		b.Isolate(node)
-		fails := func(code string, commands ...string) {
+	for _, commands := range [][]string{{"GET held"}, {"EVAL " + release + " 1 held v"}, {"EVALSHA 40*a 0"}, numbered(1000, "SET k# v NX")} {
+		inBed(t, func(t *testing.T, b *bed) {
+			node := b.Followers()[0]
+			c, other := b.dial("a", node), b.dial("b", node)
+			require.Equal(t, "+OK", other.do("SET held v"))
+			b.Isolate(node)
+			go func() {
+				waited := took(func() { assert.Regexp(t, "^-TRYAGAIN .*may have taken effect", other.do("SET sent v NX")) })
+				assert.InDelta(t, 2, waited.Seconds(), 0.3)
+			}()
+			b.Await("the node to miss its leader", func() bool { return b.Node(node).Ready() != nil })
 			var replies []string
 			require.InDelta(t, 2, took(func() { replies = c.pipeline(commands...) }).Seconds(), 0.3, commands[0])
 			for _, reply := range replies {
-				require.Regexp(t, code, reply)
+				require.Regexp(t, "^-LOADING", reply)
 			}
-		}
-		fails("^-TRYAGAIN .*may have taken effect", "SET sent v NX")
-		fails("^-LOADING", "GET held")
-		fails("^-LOADING", "EVAL "+release+" 1 held v")
-		fails("^-LOADING", "EVALSHA 40*a 0")
-		fails("^-LOADING", numbered(1000, "SET k# v NX")...)
-		require.Equal(t, "+PONG", c.do("PING"))
+			require.Equal(t, "+PONG", c.do("PING"))
+			b.Net().HealAll()
+			clock.Sleep(10 * time.Second)
+			require.Equal(t, `["v" $-1 $-1]`, b.dial("a", node).do("MGET held k0 k999"))
+		})
+	}
+}
+
+func TestNodeWithoutALeaderClosesItsConnections(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		node := b.Leader()
+		idle, elsewhere := b.dial("a", node), b.dial("a", b.Followers()[0])
+		b.Isolate(node)
+		require.InDelta(t, 4.5, took(func() { require.Equal(t, closed, idle.receive()) }).Seconds(), 1.5)
+		clock.Sleep(time.Millisecond)
+		require.Equal(t, []string{"-" + errOutage.Error(), closed}, b.dial("a", node).oneByOne("PING", "PING"))
+		require.Equal(t, "+OK", elsewhere.do("SET k v"), "an election closes nothing")
 		b.Net().HealAll()
-		clock.Sleep(10 * time.Second)
-		require.Equal(t, `["v" $-1 $-1]`, c.do("MGET held k0 k999"))
+		b.Await("the node to be ready", func() bool { return b.Node(node).Ready() == nil })
+		require.Equal(t, `"v"`, b.dial("a", node).do("GET k"))
 	})
+}
+
+func TestOverloadLeavesNothingInDoubt(t *testing.T) {
+	for length, want := range map[int]string{50: `^\+OK$`, 5: `^(\+OK|-TRYAGAIN .*(quota|was not executed))`} {
+		inBed(t, func(t *testing.T, b *bed) {
+			b.allow(fmt.Sprintf(`quotas {principal: "a" requests: %d}`, 20*length), "")
+			b.slowDown()
+			var clients sync.WaitGroup
+			for i := range 200 {
+				c := b.dial("a", b.Names()[i%3])
+				clients.Go(func() {
+					replies := c.pipeline(numbered(length, fmt.Sprintf("SET k%d-# v NX", i))...)
+					for _, reply := range slices.Compact(replies) {
+						assert.Regexp(t, want, reply)
+						assert.NotContains(t, reply, "may have")
+					}
+				})
+			}
+			clients.Wait()
+		})
+	}
 }
 
 func TestLeaderThatIsCutOffAnswersNothingFromItsOwnState(t *testing.T) {

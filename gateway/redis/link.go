@@ -17,6 +17,8 @@ import (
 const (
 	// commandTimeout is how long a command may wait for a leader or for CPU time.
 	commandTimeout = serve.RetryTimeout
+	// answerTimeout is how long the last attempt may take at least. It is sent within the first half of that time, or not at all.
+	answerTimeout = time.Second
 	// maxConnsPerLink limits the connections that share a link. A serve.Caller allows twice as many concurrent reads.
 	maxConnsPerLink = 128
 )
@@ -24,7 +26,8 @@ const (
 // link is a serve.Caller shared by connections with the same credentials and host. A follower relays their requests over one
 // stream, so that they share packets.
 type link struct {
-	peer transport.Peer
+	peer   transport.Peer
+	window *window
 	// refs counts the connections that use the link. The last one to leave closes the caller. links.mu guards it.
 	refs int
 
@@ -33,10 +36,11 @@ type link struct {
 	caller *serve.Caller
 }
 
-// links holds the newest link of each peer.
+// links holds the newest link of each peer, and the window of each principal.
 type links struct {
-	mu     sync.Mutex
-	byPeer map[transport.Peer]*link
+	mu      sync.Mutex
+	byPeer  map[transport.Peer]*link
+	windows map[string]*window
 }
 
 // join returns a link for one more connection. The caller must call leave.
@@ -46,7 +50,11 @@ func (all *links) join(peer transport.Peer) *link {
 	defer all.mu.Unlock()
 	l := all.byPeer[peer]
 	if l == nil || l.refs == maxConnsPerLink {
-		l = &link{peer: peer}
+		if all.windows[peer.Principal] == nil {
+			all.windows[peer.Principal] = &window{places: make(chan struct{}, windowSize)}
+		}
+		l = &link{peer: peer, window: all.windows[peer.Principal]}
+		l.window.refs++
 		all.byPeer[peer] = l
 	}
 	l.refs++
@@ -63,6 +71,10 @@ func (all *links) leave(l *link) {
 	if all.byPeer[l.peer] == l {
 		delete(all.byPeer, l.peer)
 	}
+	l.window.refs--
+	if l.window.refs == 0 {
+		delete(all.windows, l.peer.Principal)
+	}
 	if l.caller != nil {
 		l.caller.Close()
 	}
@@ -78,6 +90,7 @@ func (l *link) open(node Node) (*serve.Caller, error) {
 			return nil, err
 		}
 		next.IgnoreEvents()
+		next.ShedAfter(answerTimeout / 2)
 		l.caller = next
 	}
 	return l.caller, nil
@@ -103,7 +116,7 @@ func (r *requestSender) close() {
 
 // send is serve.Handle with a deadline, after which it returns context.Canceled.
 func (r *requestSender) send(s *Server, f *lockstepv1.ClientFrame, deadline time.Time) (*lockstepv1.NodeFrame, error) {
-	left := max(s.clocks.Mono.Until(deadline), serve.RetryInterval)
+	left := max(s.clocks.Mono.Until(deadline), answerTimeout)
 	if r.caller != nil && !r.caller.Ended() {
 		r.timer.Reset(left)
 	} else {
@@ -164,7 +177,7 @@ func (c *conn) ask(f *lockstepv1.ClientFrame, changes bool, deadline time.Time) 
 func (c *conn) notExecuted(err error, retryable bool) error {
 	switch p := serve.ProblemOf(err); {
 	case p.GetCode() == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:
-		return fmt.Errorf("TRYAGAIN %s", p.GetDetail())
+		return &limitError{p.GetDetail(), time.Duration(p.GetRetryAfterNs())}
 	case p.GetCode() == lockstepv1.Code_CODE_INVALID, p.GetCode() == lockstepv1.Code_CODE_VERSION:
 		return fmt.Errorf("ERR %s", p.GetDetail())
 	case retryable:

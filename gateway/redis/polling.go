@@ -48,7 +48,7 @@ func (c *conn) poll(f *lockstepv1.ClientFrame, deadline time.Time) (*lockstepv1.
 	case readData:
 		c.polling.multiplexed = true
 	case readFailed:
-		disconnected := c.active() // otherwise this node has interrupted the read, and the client still gets its reply
+		disconnected := !c.interrupted.Load() // otherwise the client still gets its reply
 		keys := answer.GetKeys()
 		acquired := keys.GetChanged() && keys.GetKeys()[0].GetCreated()
 		if disconnected && acquired {

@@ -8,6 +8,7 @@ import (
 	"net"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lockstep/gateway/redis/lua"
@@ -24,6 +25,7 @@ const DefaultDatabases = 16
 type Node interface {
 	Authenticate(ctx context.Context, user, password, address string) (transport.Peer, error)
 	Admit(peer transport.Peer) (*serve.Caller, error)
+	Ready() error
 }
 
 // Conn is a connection after its TLS handshake, if it has one. It bounds the time of a write, and the time until MarkAuthenticated.
@@ -61,10 +63,13 @@ type Server struct {
 	running, alive context.Context //nolint:containedctx // they belong to the server, not to a request
 	stop, abort    context.CancelFunc
 	serving        sync.WaitGroup
+	// outage is set while the node has been unable to serve for some seconds.
+	outage atomic.Bool
 
-	// mu guards lastID. It also ensures that Serve adds no connection after Close has called stop.
+	// mu guards lastID and conns. It also ensures that Serve adds no connection after Close has called stop.
 	mu     sync.Mutex
 	lastID int64
+	conns  map[*conn]struct{}
 }
 
 // New returns a Server. The caller must call Close.
@@ -75,6 +80,8 @@ func New(cfg Config, node Node, clocks clocks.Clocks, logger *slog.Logger) *Serv
 	s.shortTasks = share.NewFairSemaphore(1)
 	s.alive, s.abort = context.WithCancel(context.Background())
 	s.running, s.stop = context.WithCancel(s.alive)
+	s.conns, s.links.windows = map[*conn]struct{}{}, map[string]*window{}
+	go s.watchNode()
 	return s
 }
 
@@ -88,13 +95,20 @@ func (s *Server) Serve(socket Conn) {
 	}
 	s.lastID++
 	c := newConn(s, socket, s.lastID)
+	s.conns[c] = struct{}{}
 	s.serving.Go(func() {
-		defer context.AfterFunc(s.running, c.interrupt)()
+		defer s.forget(c)
 		defer context.AfterFunc(s.alive, func() { _ = socket.Close() })()
 		defer s.recoverPanic()
 		defer c.close()
 		c.serve()
 	})
+}
+
+func (s *Server) forget(c *conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.conns, c)
 }
 
 // recoverPanic logs a panic, so that it ends only one connection. It must be deferred.
@@ -110,6 +124,7 @@ func (s *Server) Close() {
 	s.mu.Lock()
 	s.stop()
 	s.mu.Unlock()
+	s.endConnections()
 	defer s.clocks.Mono.AfterFunc(commandTimeout+100*time.Millisecond, s.abort).Stop()
 	s.serving.Wait()
 	s.abort()

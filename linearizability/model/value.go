@@ -23,6 +23,8 @@ func (s *Service) setValue(x *session, c *history.Command) history.Result {
 			return s.refuse(history.ReasonNotHolder)
 		case g.mode != history.Exclusive:
 			return s.refuse(history.ReasonNotExclusive)
+		case (c.GoesWithGrant || l.value.Grant != 0) && g.session.principal != x.principal && !s.acl.May(x.principal, history.Force, c.Path):
+			return s.lacks(history.Force, c.Path) // a value that goes with a grant belongs to its holder
 		}
 	}
 	if c.Checked && c.Version != l.value.Version {

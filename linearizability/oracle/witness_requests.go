@@ -103,6 +103,13 @@ func (w *witness) answer(l history.Line, e history.Answer) {
 		// A node refuses this by the rights that it knows, without the log.
 		a.decided = true
 		w.negative(l, e.Client, a, e.Result)
+	case (ofLease(&a.command) || a.command.Kind == history.CommandTakeOver) && e.Result.Reason == history.ReasonForbidden &&
+		e.Result.Limit == "": // the leader keeps principals without any right out of the log
+		a.decided = true
+		w.checked()
+		if w.aclHistory.meets(e.Client, "", 0, l.Seq) {
+			w.broke([]uint64{a.first, l.Seq}, "%s is refused for lack of any right, although the log says otherwise", a.command)
+		}
 	default:
 		a.decided = true
 		w.decided(l, e.Client, a, e.Result)

@@ -133,9 +133,9 @@ func (q *request) checkAccess() *engine.Refused {
 	case anybody, knowsSecret, ownSession, eachSession, readsBelow, readsLock, readsHistory:
 		// Only the engine refuses a session's requests, because it remembers its answers. checkReadAccess checks the paths of reads.
 		return nil
-	case anyRight:
+	case anyRight, secretAndRight:
 		// This keeps a client without rights from filling the log with attempts.
-		if q.conn.rights(q.server).Some() {
+		if q.conn.rights(q.server).Some() || q.row.who == secretAndRight && q.usesOwnSecret() {
 			return nil
 		}
 		return forbid("%q has no rights anywhere: ask an operator for rights", q.Principal())
@@ -149,6 +149,19 @@ func (q *request) checkAccess() *engine.Refused {
 		}
 	}
 	return forbid("%q is not an operator of this cluster: ask one, or use an operator's certificate", q.Principal())
+}
+
+// usesOwnSecret reports whether the command concerns a session or a lease from the time when its principal had rights.
+func (q *request) usesOwnSecret() (uses bool) {
+	q.server.replica.Read(func(e *engine.Engine) {
+		if c, is := q.command.(*engine.TakeOver); is {
+			s, found := e.Session(c.Session)
+			uses = found && s.Principal == c.Principal && s.SecretHash == c.SecretHash
+		} else {
+			uses = e.HasLease(q.Principal(), q.leaseHash())
+		}
+	})
+	return uses
 }
 
 // checkReadAccess returns a refusal if the principal may not read the requested path, and otherwise nil. The refusal does not reveal

@@ -96,6 +96,9 @@ func (c *Caller) backOff(ctx context.Context) {
 		}
 		return
 	}
+	if c.inbox != nil {
+		ctx = c.inbox.ctx // a client must not end its pause by canceling the request
+	}
 	pausing := c.conn.account.Pause(1)
 	defer c.conn.account.Pause(-1)
 	c.server.sleep(ctx, min(pause*time.Duration(pausing), maxPause))

@@ -40,6 +40,10 @@ var (
 	// ErrEnded is returned by Handle and Next when their Caller has ended.
 	ErrEnded = errors.New("serve: the caller has ended")
 
+	// errShed is returned by Handle for a request that was never sent.
+	errShed = &ProblemError{&lockstepv1.Problem{
+		Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: "the request has waited too long behind others, and was not executed: send fewer",
+	}}
 	// errSlowReader ends the stream of a client that reads replies more slowly than it sends
 	// requests.
 	errSlowReader = errors.New("the client reads too slowly")

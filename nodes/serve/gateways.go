@@ -4,7 +4,10 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/protobuf/reflect/protoreflect"
+
 	"lockstep/nodes/share"
+	"lockstep/nodes/wire"
 	"lockstep/transport"
 )
 
@@ -12,6 +15,34 @@ import (
 
 // encodeCostPerByte estimates the CPU time to encode one byte of JSON.
 const encodeCostPerByte = 20 * time.Nanosecond
+
+// Permit lets a gateway refuse a request before it reads it. name is the request's name in ClientFrame, or "" if it has none, and bytes
+// is its length, or -1. Permit returns a *RefusalError if the principal may make no such request, and a *ProblemError or the cause of
+// ctx if this node cannot know. Handle checks again.
+func (c *Caller) Permit(ctx context.Context, name protoreflect.Name, bytes int64) error {
+	q := &request{Caller: c, ctx: ctx, row: table[name]}
+	if q.row == nil || q.row.who != operatorsOnly && q.row.who != anyRight {
+		if bytes <= transport.OrdinaryFrame {
+			return nil
+		}
+		q.row = largeRequest
+	}
+	if q.checkAccess() == nil {
+		return nil
+	}
+	if err := c.server.refreshACL(ctx); err != nil { // the right may be new
+		return err
+	}
+	refused := q.checkAccess()
+	if refused == nil {
+		return nil
+	}
+	q.noteIfForbidden(refused)
+	return &RefusalError{wire.Answer(refused).GetRefusal()}
+}
+
+// largeRequest is the row for a long request of any kind. A principal without rights has no use for one.
+var largeRequest = &row{who: anyRight}
 
 // Charge counts a request that never reaches Handle, such as a malformed one, towards the principal's request quota. If the quota is
 // used up, Charge pauses as Handle would, and returns a *ProblemError. It may do nothing once the caller has ended.
@@ -43,11 +74,19 @@ func (c *Caller) Reserve(bytes int) error {
 	return nil
 }
 
-// WaitToDecode blocks until the principal's rate limit for large requests admits this many bytes, or until ctx ends.
-func (c *Caller) WaitToDecode(ctx context.Context, bytes int) {
-	if bytes > transport.OrdinaryFrame {
-		c.server.sleep(ctx, c.conn.account.ChargeBytes(bytes, c.server.clocks.Mono.Now()))
+// WaitToDecode blocks until the principal's rate limit for large requests admits this many bytes. If ctx ends first, it returns
+// the cause, and the request must be dropped.
+func (c *Caller) WaitToDecode(ctx context.Context, bytes int) error {
+	c.server.sleep(ctx, c.chargeBytes(bytes))
+	return context.Cause(ctx)
+}
+
+// chargeBytes returns how long a request of this length has to wait.
+func (c *Caller) chargeBytes(bytes int) time.Duration {
+	if bytes <= transport.OrdinaryFrame {
+		return 0
 	}
+	return c.conn.account.ChargeBytes(bytes, c.server.clocks.Mono.Now())
 }
 
 // Sending charges the principal for an encoded answer while send runs. If the principal has too many unread answers, it returns
@@ -87,6 +126,10 @@ func (c *Caller) Work(ctx context.Context, work func() time.Duration) bool {
 
 // IgnoreEvents discards the caller's events, for gateways that never call Next. It must be called before the first request.
 func (c *Caller) IgnoreEvents() { c.inbox.dropEvents = true }
+
+// ShedAfter makes Handle refuse a request that has waited this long behind others of the caller, with CODE_RESOURCE_EXHAUSTED. A
+// gateway with a deadline would otherwise send it too late to learn its outcome. It must be called before the first request.
+func (c *Caller) ShedAfter(d time.Duration) { c.inbox.shedAfter = d }
 
 // Ended reports whether the caller has ended.
 func (c *Caller) Ended() bool { return c.inbox.ctx.Err() != nil }

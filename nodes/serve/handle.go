@@ -1,8 +1,8 @@
 package serve
 
 import (
-	"cmp"
 	"context"
+	"fmt"
 
 	"google.golang.org/protobuf/proto"
 
@@ -70,7 +70,7 @@ func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame
 	switch answer := in.collect(a); {
 	case answer != nil && answer.GetProblem() == nil:
 		return answer, nil
-	case ctx.Err() != nil: // any problem may just be a consequence of the cancellation
+	case ctx.Err() != nil && answer.GetProblem().GetCode() != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED: // others may follow from that
 		return nil, context.Cause(ctx)
 	default:
 		return nil, &ProblemError{answer.GetProblem()}
@@ -109,18 +109,40 @@ func (c *Caller) submitFromGateway(ctx context.Context, f *lockstepv1.ClientFram
 		return &ProblemError{exhausted(err)}
 	}
 	defer account.Add(share.Frames, -int64(len(payload)))
-	c.WaitToDecode(ctx, len(payload))
-	if c.inbox.lockSubmit(ctx) {
-		defer func() { <-c.inbox.submitLock }()
-	}
-	if err := cmp.Or(context.Cause(ctx), c.inbox.Err()); err != nil {
+	if err := c.awaitTurn(ctx, len(payload)); err != nil {
 		return err
 	}
+	defer func() { <-c.inbox.submitLock }()
 	if rowOf(f).consistency != inLog {
 		f = proto.CloneOf(f) // submit retains it, possibly after Handle has returned
 	}
 	c.submit(ctx, f, payload)
 	return nil
+}
+
+// awaitTurn takes the submitLock for a request of this length, unless it returns an error.
+func (c *Caller) awaitTurn(ctx context.Context, bytes int) error {
+	in, clock := c.inbox, c.server.clocks.Mono
+	arrived := clock.Now()
+	wait := c.chargeBytes(bytes)
+	if in.shedAfter > 0 && wait > in.shedAfter/2 {
+		c.conn.account.ChargeBytes(-bytes, arrived) // or each retry would add to the debt
+		return errShed
+	}
+	if c.server.sleep(ctx, wait) && in.lockSubmit(ctx) {
+		late := in.shedAfter > 0 && clock.Since(arrived) > in.shedAfter
+		if !late && ctx.Err() == nil && in.Err() == nil {
+			return nil
+		}
+		<-in.submitLock
+	}
+	switch {
+	case in.Err() != nil:
+		return in.Err()
+	case ctx.Err() != nil:
+		return fmt.Errorf("%w: %w", errShed, context.Cause(ctx))
+	}
+	return errShed
 }
 
 // Next waits for the next events of a session that this caller was the last to open, bind or take over. Events arrive in log

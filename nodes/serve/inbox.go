@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -27,6 +28,8 @@ type inbox struct {
 	onResize func(change int)
 	// dropEvents is set if events are dropped.
 	dropEvents bool
+	// shedAfter is the argument of Caller.ShedAfter, or 0.
+	shedAfter time.Duration
 
 	// mu guards the fields below. last is the last request ID, and bytes is the encoded size of events.
 	mu      sync.Mutex

@@ -85,7 +85,7 @@ func (c *Caller) handleNext(ctx context.Context, frames *transport.FrameReader) 
 		return err
 	}
 	request := new(lockstepv1.ClientFrame)
-	if err := transport.DecodeMessage(payload, request); err != nil {
+	if err := transport.DecodeRequest(payload, request); err != nil {
 		c.problem(0, invalid("invalid request: %v", err))
 		return err
 	}

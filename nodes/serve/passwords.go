@@ -38,7 +38,7 @@ func (s *Server) Authenticate(ctx context.Context, user, text, address string) (
 			return peer, nil
 		}
 	}
-	if err := s.refreshPasswords(ctx); err != nil {
+	if err := s.refreshACL(ctx); err != nil {
 		return transport.Peer{}, err
 	}
 	return s.verifyPassword(presented)
@@ -73,9 +73,9 @@ func notPermitted(why string) error {
 	return &ProblemError{wire.Problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", why)}
 }
 
-// refreshPasswords returns nil when this node has every change that was acknowledged before the call. Callers share their proofs,
+// refreshACL returns nil when this node has every change that was acknowledged before the call. Callers share their proofs,
 // so the leader's work does not grow with the number of unauthenticated peers.
-func (s *Server) refreshPasswords(ctx context.Context) error {
+func (s *Server) refreshACL(ctx context.Context) error {
 	began := s.clocks.Mono.Now()
 	if since, _ := s.fresh.last(); began.Sub(since.mono) < proofPause {
 		s.sleep(ctx, proofPause-began.Sub(since.mono))
@@ -91,7 +91,7 @@ func (s *Server) refreshPasswords(ctx context.Context) error {
 		// The caller is not authenticated, so the problem names no node.
 		return &ProblemError{&lockstepv1.Problem{
 			Code: lockstepv1.Code_CODE_NO_LEADER, RetryAfterNs: int64(proofPause),
-			Detail: "this node cannot check the password, because it cannot reach a leader: try again, or use another node",
+			Detail: "this node cannot check passwords and rights, because it cannot reach a leader: try again, or use another node",
 		}}
 	}
 	return nil

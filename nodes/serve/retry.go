@@ -70,8 +70,10 @@ func (r Retry) Retryable(err error) bool {
 
 // answerLost reports whether a request may have taken effect although Handle returned err.
 func answerLost(err error) bool {
-	return errors.Is(err, ErrEnded) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) ||
-		ProblemOf(err).GetCode() == lockstepv1.Code_CODE_UNKNOWN_OUTCOME
+	if p := ProblemOf(err); p != nil {
+		return p.GetCode() == lockstepv1.Code_CODE_UNKNOWN_OUTCOME
+	}
+	return errors.Is(err, ErrEnded) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // backOff waits before the next attempt. It returns false if ctx ends, or if the wait would leave no time for that attempt.

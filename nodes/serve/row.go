@@ -31,6 +31,8 @@ const (
 	anyRight
 	// knowsSecret needs the secret of a session or a lease, which is part of the request.
 	knowsSecret
+	// secretAndRight is like knowsSecret. It also needs a right at some path, unless the secret is one that the principal still uses.
+	secretAndRight
 	// ownSession needs the request's session bound on the connection.
 	ownSession
 	// eachSession is ownSession for several sessions. The answer says which of them are not bound.

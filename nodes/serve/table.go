@@ -14,7 +14,7 @@ import (
 var table = map[protoreflect.Name]*row{
 	// Sessions.
 	"open_session":      {who: anyRight, consistency: inLog, cost: ordinary, answer: runCommand, check: checkOpening},
-	"take_over_session": {who: knowsSecret, consistency: inLog, cost: ordinary, answer: runCommand, check: checkTakeOver},
+	"take_over_session": {who: secretAndRight, consistency: inLog, cost: ordinary, answer: runCommand, check: checkTakeOver},
 	"bind_session":      {who: knowsSecret, consistency: byLeader, cost: bindingQuota, answer: bindSession, check: checkBinding},
 	"leave_session":     {who: ownSession, consistency: inLog, cost: releasing, answer: runCommand},
 	"end_session":       {who: ownSession, consistency: inLog, cost: releasing, answer: runCommand},
@@ -35,9 +35,9 @@ var table = map[protoreflect.Name]*row{
 	"set_rules":       {who: affectsOthers, consistency: inLog, cost: ordinary, answer: runCommand},
 
 	// Leases. An extension may overdraw the quota like a release: a busy principal must not lose its locks.
-	"acquire_lease": {who: knowsSecret, consistency: inLog, cost: ordinary, answer: runCommand, check: checkLease},
-	"extend_lease":  {who: knowsSecret, consistency: inLog, cost: releasing, answer: runCommand, check: checkLease},
-	"release_lease": {who: knowsSecret, consistency: inLog, cost: releasing, answer: runCommand, check: checkLease},
+	"acquire_lease": {who: secretAndRight, consistency: inLog, cost: ordinary, answer: runCommand, check: checkLease},
+	"extend_lease":  {who: secretAndRight, consistency: inLog, cost: releasing, answer: runCommand, check: checkLease},
+	"release_lease": {who: secretAndRight, consistency: inLog, cost: releasing, answer: runCommand, check: checkLease},
 	"await_lease":   {who: knowsSecret, consistency: byLeader, cost: bindingQuota, answer: awaitLease, check: checkLease},
 
 	// The Redis port.

@@ -88,12 +88,12 @@ func TestSessionOfEveryRequestThatNamesOne(t *testing.T) {
 	eachRequest(t, func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message) {
 		named := nameSession(request, 7)
 		q, _ := parsed(frame, "")
-		if who := q.row.who; who == ownSession || q.command != nil && who != anyRight && who != knowsSecret {
+		if who := q.row.who; who == ownSession || q.command != nil && who != anyRight && who != secretAndRight {
 			require.True(t, named)
 			assert.EqualValues(t, 7, q.session)
 		} else {
 			assert.Zero(t, q.session, "not bound by naming it")
-			assert.True(t, !named || who == knowsSecret, "a request for a session needs its secret, or the session bound")
+			assert.True(t, !named || who == knowsSecret || who == secretAndRight, "a request for a session needs its secret, or the session bound")
 		}
 	})
 }

@@ -1,0 +1,161 @@
+//go:build unix
+
+package e2e
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+
+	"lockstep/e2e/harness"
+	"lockstep/internal/pki"
+)
+
+// gatewayTLS returns the configuration of a client of HTTP or Redis. It shows the certificate in dir, unless dir is empty.
+func gatewayTLS(dir string, protocols ...string) *tls.Config {
+	cfg := &tls.Config{InsecureSkipVerify: true, NextProtos: protocols}
+	if dir != "" {
+		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			own, err := tls.LoadX509KeyPair(filepath.Join(dir, pki.ClientFile), filepath.Join(dir, pki.ClientKeyFile))
+			return &own, err
+		}
+	}
+	return cfg
+}
+
+func post(method, body string) string {
+	return fmt.Sprintf("POST /lockstep.v1.%s HTTP/1.1\r\nHost: n\r\nContent-Length: %d\r\n\r\n%s", method, len(body), body)
+}
+
+// newcomers takes a lock over a new HTTP connection and a new Redis connection five times a second, until stop is called. It fails if
+// one is refused, or if the leader changes.
+func newcomers(b *testing.B, c *harness.Cluster) (stop func()) {
+	b.Helper()
+	ask := func(address, request string) string {
+		conn, err := tls.DialWithDialer(&net.Dialer{Timeout: 5 * time.Second}, "tcp", address, gatewayTLS(filepath.Join(c.Data, "other")))
+		if err != nil {
+			return err.Error()
+		}
+		defer conn.Close()
+		_ = conn.SetDeadline(time.Now().Add(5 * time.Second))
+		_, _ = io.WriteString(conn, request)
+		return fmt.Sprint(bufio.NewReader(conn).ReadString('\n'))
+	}
+	term, done := c.Status(c.WaitLeader(b)).Term, make(chan struct{})
+	go func() {
+		for i := 0; ; i++ {
+			select {
+			case <-done:
+				return
+			case <-b.Context().Done():
+				return
+			case <-time.After(200 * time.Millisecond):
+			}
+			n := c.Nodes[i%len(c.Nodes)]
+			assert.Contains(b, ask(n.Address, post("LeaseService/Acquire", fmt.Sprintf(`{"path":"/other/new/%d"}`, i))), " 200 ")
+			assert.Contains(b, ask(n.Redis, fmt.Sprintf("SET new%d v NX PX 100\r\n", i)), "+OK")
+		}
+	}()
+	return func() {
+		done <- struct{}{}
+		assert.Equal(b, term, c.Status(c.WaitLeader(b)).Term, "the leader has changed")
+	}
+}
+
+// http2Frames sends frames of unknown kinds, pings, settings, and requests that it resets at once. Every other connection logs in.
+func (h *hostile) http2Frames() error {
+	var block bytes.Buffer
+	for _, f := range [][2]string{{":method", "POST"}, {":scheme", "https"}, {":path", "/lockstep.v1.ClusterService/ListMembers"}} {
+		_ = hpack.NewEncoder(&block).WriteField(hpack.HeaderField{Name: f[0], Value: f[1]})
+	}
+	h.sockets(100*len(h.nodes), []string{"127.9.0.3"}, func(i int, socket net.Conn) {
+		conn := tls.Client(socket, gatewayTLS([]string{"", os.Getenv("LOCKSTEP_DATA")}[i%2], "h2"))
+		go func() { _, _ = io.Copy(io.Discard, conn) }()
+		_ = socket.(*net.TCPConn).SetWriteBuffer(16 << 10)
+		_, _ = io.WriteString(conn, http2.ClientPreface)
+		out := http2.NewFramer(bufio.NewWriterSize(conn, 16<<10), nil)
+		request := func(id uint32) error {
+			return out.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: block.Bytes(), EndStream: true, EndHeaders: true})
+		}
+		_ = out.WriteSettings()
+		for id, err := uint32(3), request(1); err == nil; id += 2 {
+			switch i / 2 % 4 {
+			case 0:
+				err = out.WriteRawFrame(0xee, 0, 0, nil)
+			case 1:
+				err = out.WritePing(false /* ack */, [8]byte{})
+			case 2:
+				err = out.WriteSettings()
+			default:
+				_ = request(id)
+				err = out.WriteRSTStream(id, http2.ErrCodeCancel)
+			}
+		}
+	})
+	select {}
+}
+
+// costlyBodies sends JSON that decodes to many messages, and asks for the description. It hangs up without waiting long.
+func (h *hostile) costlyBodies() error {
+	requests := []string{
+		post("ClusterService/SetACL", `{"acl":{"passwords":[`+strings.Repeat("{},", 340_000)+"{}]}}"),
+		post("LeaseService/Acquire", `{"and":[`+strings.Repeat("{},", 20_000)+"{}]}"),
+		strings.Repeat(post("LeaseService/Acquire", `{"and":[`+strings.Repeat("{},", 1600)+"{}]}"), 50),
+		strings.Repeat("GET /openapi.json HTTP/1.1\r\nHost: n\r\n\r\n", 500),
+	}
+	h.sockets(16*len(h.nodes), []string{"127.9.0.4"}, func(i int, socket net.Conn) {
+		conn := tls.Client(socket, gatewayTLS(os.Getenv("LOCKSTEP_DATA")))
+		_ = conn.SetDeadline(time.Now().Add(time.Second))
+		_, _ = io.WriteString(conn, requests[i%len(requests)])
+		_, _ = io.Copy(io.Discard, conn)
+	})
+	select {}
+}
+
+// silentSockets keeps 4,800 sockets open at each port of one node, from 24 addresses. A third send the first byte of TLS, and a
+// third that of a command.
+func (h *hostile) silentSockets() error {
+	var hosts []string
+	for i := range 24 {
+		hosts = append(hosts, fmt.Sprintf("127.9.4.%d", i+1))
+	}
+	for _, port := range []string{h.nodes[0], h.redis[0]} {
+		(&hostile{nodes: []string{port}}).sockets(4800, hosts, func(i int, socket net.Conn) {
+			_, _ = io.WriteString(socket, []string{"", "\x16", "*"}[i/len(hosts)%3])
+			_, _ = socket.Read(make([]byte, 1))
+		})
+	}
+	select {}
+}
+
+// redisPipelines sends endless pipelines, which it has no right to. Every other connection tries wrong passwords instead.
+func (h *hostile) redisPipelines() error {
+	var sets strings.Builder
+	for i := range 50 {
+		fmt.Fprintf(&sets, "SET k%d v NX PX 1000\r\n", i)
+	}
+	(&hostile{nodes: h.redis}).sockets(200, []string{"127.9.0.5"}, func(i int, conn net.Conn) {
+		commands := strings.Repeat("AUTH wrong\r\n", 50)
+		_ = conn.(*net.TCPConn).SetWriteBuffer(16 << 10)
+		if i%2 == 0 {
+			conn, commands = tls.Client(conn, gatewayTLS(os.Getenv("LOCKSTEP_DATA"))), sets.String()
+		}
+		go func() { _, _ = io.Copy(io.Discard, conn) }()
+		for err := error(nil); err == nil; {
+			_, err = io.WriteString(conn, commands)
+		}
+	})
+	select {}
+}

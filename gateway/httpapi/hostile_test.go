@@ -1,0 +1,106 @@
+package httpapi
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/rand"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+)
+
+func TestFramesThatAreNoRequestHaveABudget(t *testing.T) {
+	for principal, most := range map[string]float64{"": allowance, "a": inputLimit.Burst + 3*inputLimit.PerSecond} {
+		inBed(t, func(t *testing.T, b *bed) {
+			conn := dial(b.servers["n1"], principal)
+			defer conn.Close()
+			go func() { _, _ = io.Copy(io.Discard, conn) }()
+			var block bytes.Buffer
+			for _, f := range [][2]string{{":method", "POST"}, {":scheme", "http"}, {":path", "/lockstep.v1.ClusterService/GetStatus"}} {
+				require.NoError(t, hpack.NewEncoder(&block).WriteField(hpack.HeaderField{Name: f[0], Value: f[1]}))
+			}
+			_, _ = io.WriteString(conn, preface)
+			out := http2.NewFramer(conn, nil)
+			require.NoError(t, out.WriteSettings())
+			require.NoError(t, out.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: block.Bytes(), EndStream: true, EndHeaders: true}))
+			require.NoError(t, conn.SetWriteDeadline(clock.Now().Add(2*time.Second)))
+			spent := 0.0
+			for out.WriteRawFrame(0xee, 0, 0, nil) == nil {
+				spent += frameCost
+				require.Less(t, spent, most)
+			}
+			require.Greater(t, spent, most/2)
+		})
+	}
+}
+
+func FuzzFrameCounter(f *testing.F) {
+	f.Add([]byte("\x00\x00\x02\xee\x00\x00\x00\x00\x00ab\x00\x00\x00\x04\x00\x00\x00\x00\x00"), uint8(4))
+	f.Fuzz(func(t *testing.T, data []byte, step uint8) {
+		want, got := 0, 0
+		for in := bytes.NewBuffer(data); in.Len() >= frameHeaderBytes; want++ {
+			header, _ := http2.ReadFrameHeader(in)
+			in.Next(int(header.Length))
+		}
+		var h2, h1 frameCounter
+		require.Zero(t, h1.count([]byte("PO")))
+		for part := range slices.Chunk(append([]byte(preface), data...), int(step)+1) {
+			got += h2.count(part)
+			require.Zero(t, h1.count(part))
+		}
+		require.Equal(t, want, got)
+	})
+}
+
+func TestRightsAreCheckedBeforeTheBodyIsRead(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow("")
+		for principal, method := range map[string]string{"a": "ClusterService/SetACL", "nobody": "LeaseService/Acquire"} {
+			conn := dial(b.servers["n1"], principal)
+			fmt.Fprintf(conn, "POST /lockstep.v1.%s HTTP/1.1\r\nHost: n\r\nExpect: 100-continue\r\nContent-Length: 60000\r\n\r\n", method)
+			response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+			require.NoError(t, err)
+			require.Equal(t, http.StatusForbidden, response.StatusCode, method)
+			conn.Close()
+		}
+	})
+}
+
+func TestDecodingIsBoundedAndCharged(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow("")
+		a := b.user("a", "n1")
+		a.want("429 too_large", "Lease/Acquire", `{"and":[%s{}]}`, strings.Repeat("{},", 20_000))
+		a.want("200", "Lease/Acquire", `{"path":"/open/x","value":%q}`, strings.Repeat(`{",`, 1000))
+		began := clock.Now()
+		for range 100 {
+			a.want("400 invalid", "Lease/Acquire", `{"and":[%s]}`, strings.Repeat("{},", 1500))
+		}
+		require.Greater(t, clock.Since(began), time.Second)
+	})
+}
+
+func TestPrincipalWithoutRightsCausesNoLogEntry(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		nobody := b.user("nobody", b.Followers()[0])
+		earlier := nobody.want("200", "Lease/Acquire", `{"path":"/x","untilReleased":true}`).field("secret")
+		b.allow("")
+		clock.Sleep(time.Minute)
+		before := b.Node(b.Leader()).Stats().Raft.LastIndex
+		for _, method := range []string{"Acquire", "Extend", "Release"} {
+			nobody.want("403 forbidden", "Lease/"+method, `{"path":"/x","secret":%q}`, rand.Text())
+		}
+		nobody.want("403 forbidden", "Session/TakeOverSession", `{"session":1,"nonce":1,"secret":%q}`, rand.Text()[:24])
+		nobody.state("403 forbidden", "LOCK", "one")
+		require.Equal(t, before, b.Node(b.Leader()).Stats().Raft.LastIndex)
+		nobody.want("200", "Lease/Release", bySecret, earlier)
+	})
+}
