@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -234,4 +235,24 @@ func TestEmptyNodesWaitBesideTracesOfTheirCluster(t *testing.T) {
 			assert.Equal(t, "precious", run("get", "/config"))
 		})
 	}
+}
+
+func TestRestoreBringsBackRevokedPasswords(t *testing.T) {
+	testenv.Slow(t, "restarts a node")
+	c := harness.StartCluster(t, harness.Options{Nodes: 1, Redis: true})
+	run, node, file := operating(t, c), c.Nodes[0], filepath.Join(t.TempDir(), "x.backup")
+	password := regexp.MustCompile(`lockstep_\w+`).FindString(run(0, "passwords issue ci"))
+	require.Equal(t, "+OK", inlineRedis(t, node.Redis, nil)("SET job v EX 300"))
+	run(0, "backup save "+file)
+	run(0, "passwords revoke "+password)
+	node.Kill(t)
+	c.Wipe(t, node)
+	said := run(0, "backup restore "+file+" --keep-leases 1h --node-config "+filepath.Join(c.Data, node.Name, "node.yaml"))
+	assert.Contains(t, said, "revoke them again")
+	assert.Contains(t, said, "keep their locks until at most 1h0m0s after")
+	node.Start(t)
+	c.WaitLeader(t)
+	redis := inlineRedis(t, node.Redis, nil)
+	assert.Equal(t, "+OK", redis("AUTH "+password))
+	assert.Regexp(t, `^:3[56]\d\d$`, redis("TTL job"))
 }

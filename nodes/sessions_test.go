@@ -234,3 +234,14 @@ func TestOnlyWhoHasTheSecretSpeaksForASession(t *testing.T) {
 		}
 	})
 }
+
+func TestIdleLeaderLengthensNoTTL(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		g := newGuest(t, c, "someone", c.Leader())
+		for range 3 {
+			sleep(c, time.Second)
+			g.beat()
+		}
+		assert.Less(t, c.Node(c.Leader()).Stats().Behind, time.Millisecond, "the time in which it collects heartbeats is no load")
+	})
+}

@@ -30,7 +30,8 @@ func TestFramesThatAreNoRequestHaveABudget(t *testing.T) {
 			_, _ = io.WriteString(conn, preface)
 			out := http2.NewFramer(conn, nil)
 			require.NoError(t, out.WriteSettings())
-			require.NoError(t, out.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: block.Bytes(), EndStream: true, EndHeaders: true}))
+			request := http2.HeadersFrameParam{StreamID: 1, BlockFragment: block.Bytes(), EndStream: true, EndHeaders: true}
+			require.NoError(t, out.WriteHeaders(request))
 			require.NoError(t, conn.SetWriteDeadline(clock.Now().Add(2*time.Second)))
 			spent := 0.0
 			for out.WriteRawFrame(0xee, 0, 0, nil) == nil {

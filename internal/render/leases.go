@@ -96,6 +96,6 @@ func leaseTable(sessions []client.SessionInfo) *table {
 
 // RestoredLeases says what a restore does to the leases of a backup, or returns "" if it has none.
 func RestoredLeases(n uint64) string {
-	return onlyIf(n > 0, "The backup has "+counted(n, "lease")+". After a restore, a lease can be released, but not extended. It keeps its\n"+
-		"locks for at least one TTL. Without a TTL, it may need: lockstep release PATH --force --now\n")
+	return onlyIf(n > 0, "The backup has "+counted(n, "lease")+". After a restore, a lease can be released, but not extended.\n"+
+		"Without a TTL, it may need: lockstep release PATH --force --now\n")
 }

@@ -366,7 +366,8 @@ func TestRecordsNameTheNodeThatRelayed(t *testing.T) {
 	number := s.applyRelayed(replica.AppendOrigin(nil, 1, replica.Origin{Relay: "n2"}),
 		&engine.Revoke{Request: s.of(b), Path: "/asked", Token: asked})[0].(*engine.Revoked).Number
 	s.apply(&engine.RevocationSeen{Request: s.of(a), Number: number})
-	s.applyRelayed(replica.AppendOrigin(nil, 1, replica.Origin{Relay: "n2"}), &engine.Revoke{Request: s.of(b), Path: "/broken", Token: broken, Now: true})
+	s.applyRelayed(replica.AppendOrigin(nil, 1, replica.Origin{Relay: "n2"}),
+		&engine.Revoke{Request: s.of(b), Path: "/broken", Token: broken, Now: true})
 
 	var relays []string
 	for _, line := range splitLines(s.lines()) {

@@ -112,8 +112,8 @@ root if you are not root: write "sudo lockstep lock", and not "sudo" in CMD. It 
 processes that CMD starts elsewhere, as with ssh, docker run and kubectl exec: run lockstep there.
 Processes that are left when CMD ends are killed before the lock is released; after a request to
 stop they have up to --yield to finish. With --kill-daemons, all this applies to daemons, too.
-SIGKILL or SIGSTOP to the whole process group disables the guard: processes outside that group
-may then outlive the lock.
+Without it, SIGKILL or SIGSTOP to the whole process group disables the guard: processes outside
+that group may then outlive the lock.
 
 Exit codes: CMD's own; if a signal ended CMD, lockstep dies of the same signal; 75 not
 acquired, 69 service unavailable, 77 not permitted, 64 wrong usage, 127 CMD not found, 126 CMD
