@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
 	"net"
 	"net/http"
@@ -51,26 +52,38 @@ func connOf(r *http.Request) *clientConn { return r.Context().Value(connKey{}).(
 // maxUncharged limits the requests per connection that are waiting for a password check, or for the client to read a rejection.
 const maxUncharged = 32
 
-// beginUncharged increments uncharged, and aborts the request above the limit. The caller must already have deferred the decrement.
-func (cc *clientConn) beginUncharged() {
-	if cc.uncharged.Add(1) > maxUncharged {
-		panic(http.ErrAbortHandler)
-	}
-}
-
 // answerAndClose sends a response that is not charged to any principal, and closes the connection. The node's limit on
-// handshakes therefore also limits these responses.
+// handshakes therefore also limits these responses. An HTTP/2 connection on which others have logged in stays, and pays from its
+// budget: a proxy fails the requests that cross a GOAWAY.
 func answerAndClose(w http.ResponseWriter, r *http.Request, write func()) {
 	cc := connOf(r)
 	defer cc.uncharged.Add(-1)
-	cc.beginUncharged()
-	cc.closeAfter(w, r.ProtoMajor > 1)
+	if cc.uncharged.Add(1) > maxUncharged {
+		panic(http.ErrAbortHandler)
+	}
+	if r.ProtoMajor > 1 && cc.inUse() {
+		cc.spent.Add(requestCredit)
+	} else {
+		cc.closeAfter(w, r.ProtoMajor > 1)
+	}
 	if r.ProtoMajor > 1 { // otherwise the connection has a deadline
 		control := http.NewResponseController(w)
 		_ = control.SetWriteDeadline(cc.clock.Now().Add(readTimeout))
 		defer control.Flush() //nolint:errcheck // fails only if the client is gone
 	}
 	write()
+}
+
+// inUse reports whether the connection has a caller that has not ended.
+func (cc *clientConn) inUse() bool {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	for _, c := range cc.callers {
+		if !c.Ended() {
+			return true
+		}
+	}
+	return false
 }
 
 // closeAfter closes the connection after a response. With HTTP/2, only the second call does, because curl 7.88 loses the body of a
@@ -126,8 +139,13 @@ func (cc *clientConn) identify(r *http.Request) (transport.Peer, error) {
 		}
 	}
 	defer cc.uncharged.Add(-1)
-	cc.beginUncharged()
-	peer, err := cc.node.Authenticate(r.Context(), user, password, cc.address)
+	ctx := r.Context()
+	if cc.uncharged.Add(1) > maxUncharged { // a known password needs no wait, so others behind the same proxy cannot keep it out
+		ended, cancel := context.WithCancel(ctx)
+		cancel()
+		ctx = ended
+	}
+	peer, err := cc.node.Authenticate(ctx, user, password, cc.address)
 	if codeOf(err) == lockstepv1.Code_CODE_NOT_PERMITTED {
 		cc.Report(err)
 		return peer, unauthenticated(err.Error())

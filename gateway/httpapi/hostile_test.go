@@ -3,9 +3,11 @@ package httpapi
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"crypto/rand"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -52,10 +54,12 @@ func FuzzFrameCounter(f *testing.F) {
 			in.Next(int(header.Length))
 		}
 		var h2, h1 frameCounter
-		require.Zero(t, h1.count([]byte("PO")))
+		h1.count([]byte("PO"))
 		for part := range slices.Chunk(append([]byte(preface), data...), int(step)+1) {
-			got += h2.count(part)
-			require.Zero(t, h1.count(part))
+			frames, _ := h2.count(part)
+			got += frames
+			frames, _ = h1.count(part)
+			require.Zero(t, frames)
 		}
 		require.Equal(t, want, got)
 	})
@@ -103,5 +107,21 @@ func TestPrincipalWithoutRightsCausesNoLogEntry(t *testing.T) {
 		nobody.state("403 forbidden", "LOCK", "one")
 		require.Equal(t, before, b.Node(b.Leader()).Stats().Raft.LastIndex)
 		nobody.want("200", "Lease/Release", bySecret, earlier)
+	})
+}
+
+// A proxy sends the requests of many clients over one connection.
+func TestRejectionsDoNotEndASharedConnection(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		good, dials := b.user("a", "n1").overHTTP2(), 0
+		good.Transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) {
+			dials++
+			return dial(b.servers["n1"], "a"), nil
+		}
+		for range 5 {
+			good.want("200", "Cluster/GetStatus", "{}")
+			good.with("Authorization", "Bearer wrong").want("401 unauthenticated", "Cluster/GetStatus", "{}")
+		}
+		require.Equal(t, 1, dials)
 	})
 }

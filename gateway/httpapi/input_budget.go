@@ -16,6 +16,9 @@ import (
 const (
 	// frameCost is the cost of an HTTP/2 frame besides its length, and readCost that of a read, which may be a whole TLS record.
 	frameCost, readCost = 256, 32
+	// dataDiscount divides the length of DATA frames, which are only copied. So the bodies of rejected requests do not stall a
+	// connection that a proxy shares among its clients.
+	dataDiscount = 16
 	// allowance is what a connection may spend before it is charged. It is all that an unauthenticated peer gets.
 	allowance = 2 * maxHeader
 	// requestCredit is what each request earns besides the length of its body. It has counted towards the quota.
@@ -60,7 +63,8 @@ func (cc *clientConn) Read(p []byte) (int, error) {
 		}
 	}
 	n, err := cc.Conn.Read(p)
-	cc.spent.Add(int64(readCost + n + frameCost*cc.frames.count(p[:n])))
+	frames, data := cc.frames.count(p[:n])
+	cc.spent.Add(int64(readCost + frameCost*frames + (n - data) + data/dataDiscount))
 	return n, err
 }
 
@@ -86,7 +90,10 @@ func (cc *clientConn) pay() error {
 }
 
 // credit is called at the end of a request with a body of this length.
-func (cc *clientConn) credit(body int) {
+func (cc *clientConn) credit(body int, multiplexed bool) {
+	if multiplexed {
+		body /= dataDiscount
+	}
 	if cc.spent.Load() > -maxSavings {
 		cc.spent.Add(-int64(requestCredit + body))
 	}
@@ -96,6 +103,7 @@ func (cc *clientConn) credit(body int) {
 const (
 	preface          = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 	frameHeaderBytes = 9
+	frameData        = 0
 )
 
 // frameCounter finds the frames in the input of a connection. It finds none unless the input begins with the preface.
@@ -107,18 +115,21 @@ type frameCounter struct {
 	filled, skip int
 }
 
-// count returns how many headers of frames end in the next part of the input.
-func (c *frameCounter) count(in []byte) (frames int) {
+// count returns how many headers of frames end in the next part of the input, and how many of its bytes are the payload of DATA frames.
+func (c *frameCounter) count(in []byte) (frames, data int) {
 	n := min(len(in), len(preface)-c.matched)
 	if c.matched < 0 || !bytes.HasPrefix([]byte(preface[c.matched:]), in[:n]) {
 		c.matched = -1
-		return 0
+		return 0, 0
 	}
 	c.matched += n
 	for in = in[n:]; len(in) > 0; in = in[n:] {
 		if c.skip > 0 {
 			n = min(c.skip, len(in))
 			c.skip -= n
+			if c.header[3] == frameData {
+				data += n
+			}
 			continue
 		}
 		n = copy(c.header[c.filled:], in)
@@ -129,5 +140,5 @@ func (c *frameCounter) count(in []byte) (frames int) {
 			c.skip = int(c.header[0])<<16 | int(c.header[1])<<8 | int(c.header[2])
 		}
 	}
-	return frames
+	return frames, data
 }

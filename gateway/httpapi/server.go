@@ -207,7 +207,7 @@ func (c *call) reserve(bytes int) error {
 func (c *call) end() {
 	_ = c.chargeQuota() // it is too late to reject the request
 	_ = c.reserve(0)    // releasing never fails
-	c.conn.credit(len(c.body))
+	c.conn.credit(len(c.body), c.out.multiplexed)
 }
 
 // readBody reads a body whose size is bounded.

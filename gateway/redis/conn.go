@@ -7,6 +7,9 @@ import (
 	"io"
 	"sync/atomic"
 	"time"
+
+	"lockstep/internal/ratelimit"
+	"lockstep/nodes/serve"
 )
 
 const (
@@ -105,11 +108,26 @@ func (c *conn) closeWith(why error) {
 
 func (c *conn) close() {
 	c.out.flush()
-	if c.closing && (len(c.in) > 0 || c.login == nil) && c.socket.SetReadDeadline(c.server.clocks.Mono.Now().Add(drainTimeout)) == nil {
-		_, _ = io.CopyN(io.Discard, &c.ahead, 32*maxCommand)
+	if c.closing && (len(c.in) > 0 || c.login == nil) {
+		c.drain()
 	}
 	c.logOut()
 	_ = c.socket.Close()
+}
+
+// drainLimit bounds the bytes that all closing connections discard.
+var drainLimit = ratelimit.Limit{PerSecond: 32 * maxCommand, Burst: 32 * maxCommand}
+
+// drain discards input for up to drainTimeout. Beyond drainLimit it only waits, which lets the reply arrive, too.
+func (c *conn) drain() {
+	clock := c.server.clocks.Mono
+	end := clock.Now().Add(drainTimeout)
+	for err := c.socket.SetReadDeadline(end); err == nil; _, err = io.CopyN(io.Discard, &c.ahead, bufferSize) {
+		if !c.server.drained.Allow(drainLimit, bufferSize, clock.Now()) {
+			clock.Sleep(clock.Until(end))
+			return
+		}
+	}
 }
 
 // read appends input to c.in. It returns false if the connection was closed or interrupted.
@@ -139,13 +157,24 @@ func (c *conn) keepPartial(rest []byte) {
 		c.closeWith(errors.New("ERR Protocol error: a command is too long for a client that has not logged in"))
 	case size == maxCommand:
 		c.closeWith(fmt.Errorf("ERR Protocol error: a command has more than %d bytes: %s", maxCommand, onlyLocks))
-	default:
+	case c.mayGrow(4 * size):
 		size *= 4
 	}
 	if size != cap(c.in) && c.reserve(bufferOverhead*(size-cap(c.in))) {
 		c.in = make([]byte, 0, size)
 	}
 	c.in = append(c.in[:0], rest...)
+}
+
+// mayGrow reports whether the principal may send a command of this size. If not, it closes the connection.
+func (c *conn) mayGrow(size int) bool {
+	err := c.login.account.Permit(c.server.running, "", int64(size))
+	if refusal, refused := errors.AsType[*serve.RefusalError](err); refused {
+		c.closeWith(errRefused(refusal.Refusal))
+	} else if err != nil {
+		c.closeWith(errStopping)
+	}
+	return !c.closing
 }
 
 // executeAll executes all complete commands, and returns the remaining input.

@@ -2,6 +2,7 @@ package redis
 
 import (
 	"io"
+	"net"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -74,7 +75,7 @@ func TestLockCommandsNeedNoShare(t *testing.T) {
 
 func TestWorkThatNoRequestPaysForWaitsForTheShare(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
-		b.allow("", "")
+		b.allow(`rules {principal: "endless" path: "/elsewhere" rights: 1}`, "") // without any right, it would be refused
 		for principal, bytes := range map[string]string{
 			"pings":   encode(numbered(1000, "PING")...),
 			"refused": encode(numbered(10, "EVAL `for i = 1, 1000 do end redis.call('get', 'k')` 0")...),
@@ -138,4 +139,26 @@ func TestDeepScriptsLeaveNoLargeStacks(t *testing.T) {
 
 func TestBugOnAnotherStackEndsOnlyItsConnection(t *testing.T) {
 	require.Panics(t, func() { onNewStack(func() { panic("bug") }) })
+}
+
+func TestLongCommandsOfStrangersAreNotRead(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow("", "")
+		require.Regexp(t, "^-NOPERM", b.dial("nobody", "n1").do("ECHO 300000*x"))
+		command, read := []byte(encode("ECHO 500000*x")), make(chan int)
+		for range 200 {
+			near, far := net.Pipe()
+			b.servers["n1"].Serve(pipe{far, ""})
+			go func() { _, _ = io.Copy(io.Discard, near) }()
+			go func() {
+				n, _ := near.Write(command)
+				read <- n
+			}()
+		}
+		all := 0
+		for range 200 {
+			all += <-read
+		}
+		require.LessOrEqual(t, all, int(drainLimit.Burst)+200*bufferSize)
+	})
 }

@@ -28,11 +28,12 @@ var rules = []rule{
 	{"api", []string{}, "every package may import the protocol, so it imports none"},
 	{
 		"transport",
-		[]string{"transport/...", "api/...", "internal/probe", "internal/ratelimit"},
+		[]string{"transport/...", "api/...", "internal/fair", "internal/probe", "internal/ratelimit"},
 		"transport carries bytes and knows nothing of locks or servers",
 	},
 	{"internal/skips", []string{}, "it reads the output of go test"},
 	{"internal/testenv", []string{}, "the tests of every package may import it"},
+	{"internal/fair", []string{}, "it divides any resource"},
 	{"internal/ratelimit", []string{}, "it limits any rate"},
 	{"internal/point", []string{}, "it says what a position is made of"},
 	{"internal/traffic", []string{"api/..."}, "clients and recorders share its types, so it imports neither"},
@@ -57,7 +58,7 @@ var rules = []rule{
 	{"internal/span", []string{}, "it parses durations"},
 	{"internal/suggest", []string{}, "it corrects the spelling of any command"},
 	{"internal/version", []string{}, "it reads the build information"},
-	{"internal/settings", []string{"internal/...", "nodes/...", "transport/..."}, "it reads the options of a node, and starts none"},
+	{"internal/settings", []string{"internal/...", "nodes/...", "transport/...", "engine"}, "it reads the options of a node, and starts none"},
 	{"internal/survivors", []string{"internal/version", "nodes/peers", "api/...", "transport/..."}, "it only asks which nodes still run"},
 	{"internal/procgroup", []string{}, "it starts any program"},
 	{"chaos/process", []string{
@@ -83,12 +84,18 @@ var rules = []rule{
 	}, "the simulator needs no command"},
 	{
 		"gateway/redis",
-		[]string{"gateway/redis/lua", "nodes/serve", "nodes/share", "engine", "api/...", "transport", "transport/certs", "transport/clocks"},
+		[]string{
+			"gateway/redis/lua", "nodes/serve", "nodes/share", "engine", "api/...", "transport", "transport/certs", "transport/clocks",
+			"internal/ratelimit",
+		},
 		"a gateway translates for Handle, and reaches neither the log nor a socket",
 	},
 	{
 		"gateway",
-		[]string{"nodes/serve", "nodes/group/watch", "engine", "engine/logtime", "api/...", "transport", "transport/certs", "transport/password"},
+		[]string{
+			"nodes/serve", "nodes/group/watch", "engine", "engine/logtime", "api/...", "transport", "transport/certs", "transport/password",
+			"internal/ratelimit",
+		},
 		"a gateway translates for Handle, and reaches neither the log nor a socket",
 	},
 	{"docs/examples", []string{"client"}, "examples import what users import"},

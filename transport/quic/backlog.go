@@ -3,7 +3,7 @@ package quic
 import (
 	"sync"
 
-	"lockstep/transport/internal/fair"
+	"lockstep/internal/fair"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
+	"lockstep/internal/fair"
 	"lockstep/transport"
-	"lockstep/transport/internal/fair"
 )
 
 const (

@@ -30,7 +30,7 @@ type Cache struct {
 	end      context.CancelFunc
 
 	mu   sync.Mutex
-	good map[question][]netip.Addr
+	good map[query][]netip.Addr
 	// kept has the names of the last Keep, and stopKeeping ends their refreshes.
 	kept        []string
 	stopKeeping context.CancelFunc
@@ -38,11 +38,11 @@ type Cache struct {
 
 var _ Resolver = (*Cache)(nil)
 
-type question struct{ family, host string }
+type query struct{ family, host string }
 
 // NewCache returns a Cache in front of a resolver.
 func NewCache(resolver Resolver, clock clockwork.Clock) *Cache {
-	c := &Cache{resolver: resolver, clock: clock, good: map[question][]netip.Addr{}, stopKeeping: func() {}}
+	c := &Cache{resolver: resolver, clock: clock, good: map[query][]netip.Addr{}, stopKeeping: func() {}}
 	c.life, c.end = context.WithCancel(context.Background())
 	return c
 }
@@ -52,7 +52,7 @@ func (c *Cache) Close() { c.end() }
 
 // LookupNetIP implements Resolver. It always asks the resolver. An answer that comes too late counts for the next call.
 func (c *Cache) LookupNetIP(ctx context.Context, family, host string) ([]netip.Addr, error) {
-	q := question{family, host}
+	q := query{family, host}
 	if len(c.lastGood(q)) == 0 {
 		return c.ask(ctx, q)
 	}
@@ -64,13 +64,13 @@ func (c *Cache) LookupNetIP(ctx context.Context, family, host string) ([]netip.A
 	return c.lastGood(q), nil
 }
 
-func (c *Cache) lastGood(q question) []netip.Addr {
+func (c *Cache) lastGood(q query) []netip.Addr {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.good[q])
 }
 
-func (c *Cache) ask(ctx context.Context, q question) ([]netip.Addr, error) {
+func (c *Cache) ask(ctx context.Context, q query) ([]netip.Addr, error) {
 	ips, err := c.resolver.LookupNetIP(ctx, q.family, q.host)
 	if err == nil && len(ips) > 0 {
 		c.mu.Lock()
@@ -81,7 +81,7 @@ func (c *Cache) ask(ctx context.Context, q question) ([]netip.Addr, error) {
 }
 
 // refresh asks in the background. The channel is closed when the resolver has answered or failed.
-func (c *Cache) refresh(q question) <-chan struct{} {
+func (c *Cache) refresh(q query) <-chan struct{} {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -115,7 +115,7 @@ func (c *Cache) keep(ctx context.Context, names []string) {
 	for ctx.Err() == nil {
 		for _, name := range names {
 			for _, family := range families {
-				c.refresh(question{family, name})
+				c.refresh(query{family, name})
 			}
 		}
 		select {

@@ -11,9 +11,9 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"lockstep/internal/fair"
 	"lockstep/transport"
 	"lockstep/transport/certs"
-	"lockstep/transport/internal/fair"
 )
 
 // Deps are the dependencies of an Authenticator.
@@ -96,7 +96,7 @@ func (auth *Authenticator) Admit(a *Incoming, remote net.Addr, shown []*x509.Cer
 	if err != nil {
 		return nil, err
 	}
-	a.accept(nodeOf(shown[0]))
+	a.accept()
 	formerly := ""
 	if own.Former(issuer) {
 		formerly = issuer

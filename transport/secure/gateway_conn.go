@@ -10,9 +10,9 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"lockstep/internal/fair"
 	"lockstep/transport"
 	"lockstep/transport/certs"
-	"lockstep/transport/internal/fair"
 )
 
 const (
@@ -133,7 +133,7 @@ func (c *GatewayConn) MarkAuthenticated() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stopAuthTimer() && c.incoming != nil {
-		c.incoming.accept("" /* node */)
+		c.incoming.accept()
 	}
 	if k, is := c.Conn.(Keeper); is {
 		k.Keep()

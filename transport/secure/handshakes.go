@@ -1,7 +1,6 @@
 package secure
 
 import (
-	"crypto/x509"
 	"errors"
 	"maps"
 	"net"
@@ -12,8 +11,8 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/transport/certs"
-	"lockstep/transport/internal/fair"
+	"lockstep/internal/fair"
+	"lockstep/internal/ratelimit"
 )
 
 const (
@@ -21,15 +20,12 @@ const (
 	// have twice as many. Anybody who reaches the port can begin handshakes, and each takes the node about a millisecond and
 	// some kilobytes. Clients that all connect at once wait for each other anyway.
 	maxHandshakes = 256
-	// maxSuspect is the same for a host whose handshakes have failed and from which nobody has logged in lately. A host that is suspect
-	// for its node gets one more for every four clients that are connected from there.
+	// maxSuspect is the same for a host whose handshakes have failed and from which nobody has logged in lately.
 	maxSuspect = 16
 	// Attackers with many addresses can use all that up. A host that is not suspect may still have assured handshakes, until all hosts
-	// together have crowded. Hosts from which somebody has logged in keep them until crowdedForKnown.
+	// together have crowded. Hosts from which somebody has logged in share what is left up to crowdedForKnown, and keep their
+	// assured ones for maxHandshakes more.
 	assured, crowded, crowdedForKnown = 8, 3 * maxHandshakes, 4 * maxHandshakes
-	// maxPerNode is how many connections a node may begin within handshakeWindow before its host is a suspect, too. A member needs
-	// one, and pauses between its attempts. Somebody who has the key of a former member does not.
-	maxPerNode = 12
 	// handshakeWindow is how long a handshake counts, so that the number also bounds the rate. It does not count while the client
 	// is connected: after a change of the leader, all clients connect at once.
 	handshakeWindow = time.Second
@@ -42,6 +38,12 @@ const (
 	// overloadThreshold is the number of handshakes at which address validation begins.
 	overloadThreshold = 16
 )
+
+// strangerLimit spreads the handshakes of hosts from which nobody has logged in. Hundreds at the same moment would delay the leader's
+// heartbeats. One that succeeds does not count.
+func strangerLimit() ratelimit.Limit {
+	return ratelimit.Limit{PerSecond: maxHandshakes, Burst: maxHandshakes / 2}
+}
 
 var errManyHandshakes = errors.New("too many handshakes")
 
@@ -58,9 +60,9 @@ type handshakes struct {
 	queues map[netip.Prefix][]*Incoming
 	// begun has the handshakes that count, and some that have succeeded, in the order in which they began.
 	begun []*handshake
-	// suspects has the hosts where a node connects too often, unfinished those where a handshake has failed, and proven those where a
-	// peer has logged in or has lately been connected.
-	suspects, unfinished, proven recentHosts
+	// unfinished has the hosts where a handshake has failed, and proven those from which a peer has lately been connected.
+	unfinished, proven recentHosts
+	strangers          ratelimit.TokenBucket
 	// nodes has the host at which each node was last seen. Its assured handshakes have no condition.
 	nodes map[string]netip.Prefix
 }
@@ -68,8 +70,6 @@ type handshakes struct {
 type handshake struct {
 	host netip.Prefix
 	at   time.Time
-	// node is what nodeOf returns for an accepted peer.
-	node string
 	// counts is false while the client is connected, and once the handshake is old.
 	counts, old bool
 }
@@ -88,17 +88,21 @@ func (h *handshakes) begin(host netip.Prefix) *handshake {
 // mayBegin reports whether a host may begin another handshake.
 func (h *handshakes) mayBegin(host netip.Prefix) bool {
 	h.forget()
-	now := h.clock.Now()
-	// A peer that logs in vouches for its host. That may be a proxy, and good clients abandon handshakes, too, when the node is busy.
-	known := h.open.Of[host] > 0 || h.proven.has(host, now)
+	known := h.isKnown(host)
 	switch {
-	case h.suspects.has(host, now), h.unfinished.has(host, now) && !known && !h.hasNode(host):
-		return h.Fits(host, 1, min(maxHandshakes, maxSuspect+h.open.Of[host]/4))
-	case h.Fits(host, 1, maxHandshakes):
+	case !known && h.unfinished.has(host, h.clock.Now()):
+		return h.Fits(host, 1, maxSuspect)
+	case h.Fits(host, 1, maxHandshakes), known && h.Of[host] < maxHandshakes && h.Fits(host, 1, crowdedForKnown/2):
 		return true
 	default:
-		return h.Of[host] < assured && (h.All < crowded || known && h.All < crowdedForKnown || h.hasNode(host))
+		return h.Of[host] < assured && (h.All < crowded || known && h.All < crowdedForKnown+maxHandshakes || h.hasNode(host))
 	}
+}
+
+// isKnown reports whether a peer that has logged in vouches for a host. That may be a proxy for good and bad clients, and good clients
+// abandon handshakes, too, when the node is busy.
+func (h *handshakes) isKnown(host netip.Prefix) bool {
+	return h.open.Of[host] > 0 || h.proven.has(host, h.clock.Now()) || h.hasNode(host)
 }
 
 func (h *handshakes) hasNode(host netip.Prefix) bool {
@@ -116,36 +120,11 @@ func (h *handshakes) noteNode(name, address string) {
 	h.nodes[name] = HostOf(net.TCPAddrFromAddrPort(at))
 }
 
-// succeed is called when a peer is accepted. node is from nodeOf.
-func (h *handshakes) succeed(s *handshake, node string) {
+// succeed is called when a peer is accepted.
+func (h *handshakes) succeed(s *handshake) {
 	h.forget()
 	h.drop(s)
 	h.open.Add(s.host, 1)
-	h.proven.add(s.host, h.clock.Now())
-	s.node = node
-	if node != "" && h.begunBy(node) > maxPerNode {
-		h.suspects.add(s.host, h.clock.Now())
-	}
-}
-
-// nodeOf returns the name and the serial number in the certificate of a node, or "" for a client. With the name alone, the
-// holder of a revoked certificate could make a suspect of the member that has this name now.
-func nodeOf(shown *x509.Certificate) string {
-	_, node, _ := certs.Identity(shown) // the certificate is verified
-	if node == "" {
-		return ""
-	}
-	return node + " " + shown.SerialNumber.String()
-}
-
-// begunBy returns how many connections a node has begun within handshakeWindow.
-func (h *handshakes) begunBy(node string) (n int) {
-	for _, s := range h.begun {
-		if s.node == node {
-			n++
-		}
-	}
-	return n
 }
 
 // end is called when the connection to an accepted peer has ended.

@@ -2,10 +2,7 @@ package secure
 
 import (
 	"context"
-	"crypto/x509"
-	"crypto/x509/pkix"
 	"fmt"
-	"math/big"
 	"net"
 	"net/netip"
 	"testing"
@@ -53,7 +50,7 @@ func (f flood) connect(address string) (end func()) {
 	f.t.Helper()
 	a, end, err := f.begin(address)
 	require.NoError(f.t, err, address)
-	a.accept(nodeOf(&x509.Certificate{Subject: pkix.Name{CommonName: "someone"}}))
+	a.accept()
 	return end
 }
 
@@ -142,7 +139,7 @@ func TestFreshAddressesLeaveRoomForKnownHosts(t *testing.T) {
 		for n := range 100 {
 			f.fill(host(1, n))
 		}
-		assert.EqualValues(t, crowdedForKnown, f.All)
+		assert.EqualValues(t, crowdedForKnown+maxHandshakes, f.All)
 		f.connect("192.0.2.2:1")
 	})
 }
@@ -284,57 +281,6 @@ func TestSuspects(t *testing.T) {
 	assert.True(t, s.has(host(3*maxRecentHosts-1), at.Add(suspectFor)))
 }
 
-// The key of a former member passes the handshake, and is refused only afterwards.
-func TestNodeThatConnectsAgainAndAgainIsSuspect(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFlood(t)
-		roomAfter := func(address string, connections int) int {
-			for range connections {
-				a, end, err := f.begin(address)
-				require.NoError(t, err)
-				a.accept(nodeOf(nodeCertificate("n9", 1)))
-				end()
-			}
-			synctest.Wait()
-			f.clock.Advance(handshakeWindow + time.Millisecond)
-			began, _ := f.fill(address)
-			f.clock.Advance(handshakeWindow + time.Millisecond)
-			return began
-		}
-		assert.Equal(t, maxHandshakes, roomAfter("192.0.2.1:1", maxPerNode))
-		assert.Equal(t, maxSuspect, roomAfter("192.0.2.2:1", maxPerNode+1))
-	})
-}
-
-func nodeCertificate(node string, serial int64) *x509.Certificate {
-	return &x509.Certificate{
-		Subject: pkix.Name{CommonName: "node/" + node}, SerialNumber: big.NewInt(serial),
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-	}
-}
-
-// A member whose key was stolen gets a new certificate, and keeps its name.
-func TestThiefOfAKeyMakesNoSuspectOfTheMember(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const thief, member = "192.0.2.1:1", "192.0.2.2:1"
-		f := newFlood(t)
-		connect := func(address string, serial int64) {
-			a, end, err := f.begin(address)
-			require.NoError(t, err)
-			a.accept(nodeOf(nodeCertificate("n2", serial)))
-			end()
-		}
-		for range maxPerNode + 1 {
-			connect(thief, 1)
-		}
-		connect(member, 2)
-		synctest.Wait()
-		f.clock.Advance(handshakeWindow + time.Millisecond)
-		began, _ := f.fill(member)
-		assert.Equal(t, maxHandshakes, began)
-	})
-}
-
 // A thousand clients behind one address connect as fast as the node can shake hands. The clock stands still.
 func TestSuccessMakesRoomAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -348,7 +294,7 @@ func TestSuccessMakesRoomAtOnce(t *testing.T) {
 		for _, a := range arrivals {
 			require.NoError(t, a.Proceed(nil))
 			require.LessOrEqual(t, f.All, int64(maxHandshakes))
-			a.accept(nodeOf(&x509.Certificate{Subject: pkix.Name{CommonName: "someone"}}))
+			a.accept()
 		}
 		assert.Empty(t, f.queues)
 	})
@@ -366,4 +312,22 @@ func TestHealthCheckMakesNoSuspect(t *testing.T) {
 		began, _ := f.fill("192.0.2.1:1")
 		assert.Equal(t, maxHandshakes, began)
 	})
+}
+
+func TestHandshakesOfStrangersAreSpread(t *testing.T) {
+	f := newFlood(t)
+	f.connect("192.0.2.1:1")
+	pace := func(address string) (time.Duration, error) {
+		a, _, err := f.begin(address)
+		require.NoError(t, err)
+		return a.pace()
+	}
+	for n := 1; n <= 500; n++ {
+		wait, err := pace(fmt.Sprintf("10.0.%d.%d:1", n/256, n%256))
+		require.InDelta(t, min(float64(max(0, n-128))/256, 1), wait.Seconds(), 0.001)
+		require.Equal(t, n > 128+256, err != nil)
+	}
+	wait, err := pace("192.0.2.1:1")
+	require.NoError(t, err)
+	require.Zero(t, wait)
 }

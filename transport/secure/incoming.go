@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"time"
 )
 
 // Weight is the cost of a waiting handshake, proportional to its memory.
@@ -30,6 +31,8 @@ type Incoming struct {
 	began               *handshake
 	ready               chan struct{}
 	accepted, withdrawn bool
+	// paced is set if the handshake has counted towards strangerLimit.
+	paced bool
 }
 
 // BeginHandshake counts a connection before its handshake. ctx ends with the connection, or see End. verified says that the peer has
@@ -63,8 +66,40 @@ func (auth *Authenticator) Overloaded() bool {
 	return h.All >= overloadThreshold
 }
 
-// Proceed returns nil when the handshake may continue. It waits for at most two seconds, and no longer than until giveUp is closed.
+// Proceed returns nil when the handshake may continue. It waits for at most three seconds, and no longer than until giveUp is closed.
 func (a *Incoming) Proceed(giveUp <-chan struct{}) error {
+	if err := a.awaitRoom(giveUp); err != nil {
+		return err
+	}
+	wait, err := a.pace()
+	if wait > 0 {
+		select {
+		case <-a.all.clock.After(wait):
+		case <-giveUp:
+		}
+	}
+	return err
+}
+
+// pace returns how long the handshake has to wait for strangerLimit, and an error if it is refused after that.
+func (a *Incoming) pace() (time.Duration, error) {
+	h := a.all
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.isKnown(a.host) {
+		return 0, nil
+	}
+	now := h.clock.Now()
+	if strangerLimit().TimeFor(1-h.strangers.Tokens(strangerLimit(), now)) > minHandshakeWait {
+		a.withdrawn = true // the peer is not to blame
+		return minHandshakeWait, errManyHandshakes
+	}
+	a.paced = true
+	return h.strangers.Take(strangerLimit(), 1, now), nil
+}
+
+// awaitRoom waits until the handshake fits into the limits of its host.
+func (a *Incoming) awaitRoom(giveUp <-chan struct{}) error {
 	if a.ready == nil {
 		return nil
 	}
@@ -99,8 +134,8 @@ func (a *Incoming) Withdraw() {
 	}
 }
 
-// accept is called when the peer is accepted. Its place goes to the handshake of its host that has waited longest. node is from nodeOf.
-func (a *Incoming) accept(node string) {
+// accept is called when the peer is accepted. Its place goes to the handshake of its host that has waited longest.
+func (a *Incoming) accept() {
 	h := a.all
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -108,7 +143,10 @@ func (a *Incoming) accept(node string) {
 		return // End may have run
 	}
 	a.accepted = true
-	h.succeed(a.began, node)
+	if a.paced {
+		h.strangers.Take(strangerLimit(), -1, h.clock.Now())
+	}
+	h.succeed(a.began)
 	h.advance(a.host)
 }
 

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"sync"
 
-	"lockstep/transport/internal/fair"
+	"lockstep/internal/fair"
 	"lockstep/transport/secure"
 )
 

@@ -3,8 +3,8 @@ package tcp
 import (
 	"sync"
 
+	"lockstep/internal/fair"
 	"lockstep/internal/probe"
-	"lockstep/transport/internal/fair"
 )
 
 // credit is how many bytes or streams the peer has allowed. It is guarded by conn.mu.

@@ -2,20 +2,22 @@ package adminserver
 
 import (
 	"net"
-	"slices"
+	"net/netip"
 	"sync"
 	"time"
+
+	"lockstep/internal/fair"
+	"lockstep/transport/secure"
 )
 
-// limitListener is a listener that keeps at most a number of connections open. It closes the oldest one to accept
-// another.
+// limitListener is a listener that keeps at most a number of connections open. It closes the oldest one of the busiest
+// hosts to accept another.
 type limitListener struct {
 	net.Listener
 	most int
 
-	mu sync.Mutex
-	// open has the connections, the oldest first.
-	open []*conn
+	mu   sync.Mutex
+	open fair.Lobby[netip.Prefix]
 }
 
 type conn struct {
@@ -31,27 +33,19 @@ func (l *limitListener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	c := &conn{accepted, l}
-	if oldest := l.add(c); oldest != nil {
-		_ = oldest.Close()
+	l.mu.Lock()
+	evicted := l.open.Enter(c, secure.HostOf(c.RemoteAddr()), l.most)
+	l.mu.Unlock()
+	if evicted != nil {
+		_ = evicted.Close()
 	}
 	return c, nil
-}
-
-// add adds a connection. It returns the oldest one if there are too many.
-func (l *limitListener) add(c *conn) (oldest *conn) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.open) >= l.most {
-		oldest = l.open[0]
-	}
-	l.open = append(l.open, c)
-	return oldest
 }
 
 // Close implements net.Conn.
 func (c *conn) Close() error {
 	c.listener.mu.Lock()
-	c.listener.open = slices.DeleteFunc(c.listener.open, func(other *conn) bool { return other == c })
+	c.listener.open.Leave(c)
 	c.listener.mu.Unlock()
 	return c.Conn.Close()
 }

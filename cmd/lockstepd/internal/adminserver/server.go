@@ -12,7 +12,7 @@ import (
 // Bounds of the server. All clients share them, because connecting needs no authentication.
 const (
 	// MaxConnections is the number of open connections. A new connection beyond it closes the oldest
-	// one, so that probes get through even if somebody else takes all connections.
+	// one of the busiest hosts, so that probes get through even if somebody else takes all connections.
 	MaxConnections = 64
 	// acceptPause is the shortest time between two connections. It bounds the CPU time that
 	// handshakes can take.
