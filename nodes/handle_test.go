@@ -449,7 +449,9 @@ func TestCallerThatHasEndedGetsNothing(t *testing.T) {
 			assert.ErrorIs(t, err, serve.ErrEnded, name)
 		}
 		assert.True(t, h.Ended())
-		servesNothing := []string{"Close", "Principal", "Ended", "IgnoreEvents", "Charge", "Reserve", "WaitToDecode", "Sending", "Work"}
+		servesNothing := []string{
+			"Close", "Principal", "Ended", "IgnoreEvents", "ShedAfter", "Permit", "Charge", "Reserve", "WaitToDecode", "Sending", "Work",
+		}
 		for method := range reflect.TypeOf(h.Caller).Methods() {
 			if !slices.Contains(servesNothing, method.Name) {
 				assert.Contains(t, errs, method.Name)

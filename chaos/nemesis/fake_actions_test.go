@@ -148,7 +148,8 @@ func (f *fake) Exchange(node string, with fault.Contents) error {
 		}
 	}
 	senseless := with == fault.ContentsOld && (!f.copied[node] || f.unheard[node]) // a copy must lack something
-	return f.do(f.nodes[node].Running || f.rotten[node] || senseless || kept == 0, "exchange %s %v", node, with)
+	noTrace := kept == 0 && with != fault.ContentsBackups                          // the nodes would rightly form a new cluster
+	return f.do(f.nodes[node].Running || f.rotten[node] || senseless || noTrace, "exchange %s %v", node, with)
 }
 
 func (f *fake) Replace(ctx context.Context, node string) error {

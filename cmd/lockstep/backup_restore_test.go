@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -36,6 +37,7 @@ func TestRestoreOnARunningNodeIsNoReasonToMoveItsData(t *testing.T) {
 	}
 	d, err := disk.Open(cfg, logger)
 	require.NoError(t, err)
+	require.NoError(t, d.Stores().Log.StoreLog(&raft.Log{Index: 1, Term: 1}))
 	running := restore()
 	assert.Contains(t, running, "not empty: a node runs on")
 	assert.NotContains(t, running, "move")

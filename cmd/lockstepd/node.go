@@ -32,6 +32,7 @@ import (
 	"lockstep/nodes/tracing"
 	"lockstep/transport/choice"
 	"lockstep/transport/clocks/system"
+	"lockstep/transport/proxy"
 	"lockstep/transport/quic"
 	"lockstep/transport/secure"
 	"lockstep/transport/tcp"
@@ -78,7 +79,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	gate := secure.New(secure.Deps{Credentials: identity.Current, Logger: logger, Refused: refused})
 	transports, with := choice.DefaultConfig(s.Transport), choice.Deps{Auth: gate, UDP: ports.sockets, TCP: ports}
 	transports.TCP.MaxSockets, with.Full = spareDescriptors(transports.TCP.MaxSockets, ports.redis != nil, logger)
-	transports.TCP.Proxies = s.Proxy.From
+	transports.TCP.Proxies = tcp.Proxies{From: s.Proxy.From, ReadHeader: proxy.ReadHeader}
 	network, err := choice.New(transports, with)
 	if err != nil {
 		return err

@@ -128,7 +128,7 @@ func TestDamagedIdentityIsRefused(t *testing.T) {
 func TestOtherFormatsAreRefused(t *testing.T) {
 	for advice, content := range map[string]string{
 		"start a new cluster": `{"format":1,"cluster":"c1","node":"n1","retired":3}`,
-		"upgrade this node":   `{"format":3,"cluster":"c1","node":"n1","color":"red"}`,
+		"upgrade this node":   `{"format":4,"cluster":"c1","node":"n1","color":"red"}`,
 	} {
 		cfg := testConfig(t)
 		require.NoError(t, mustOpen(t, cfg).Close())

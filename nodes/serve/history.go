@@ -43,6 +43,9 @@ func (q *request) noteIfForbidden(refused *engine.Refused) {
 	if !strings.HasPrefix(path, "/") {
 		path = "" // a refusal for another principal's lease has no path
 	}
+	if c, is := q.command.(*engine.AcquireLease); is && refused.Limit == "" && checkPath(c.Path) == "" {
+		path = c.Path // the principal has no right anywhere
+	}
 	r := audit.Record{
 		Action: audit.Refused, Principal: q.Principal(), Path: cmp.Or(path, q.path), Reason: refused.Detail, Relay: q.conn.key.node,
 		Address: q.conn.client.Address, Credential: q.conn.client.Serial,

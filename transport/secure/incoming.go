@@ -73,8 +73,10 @@ func (a *Incoming) Proceed(giveUp <-chan struct{}) error {
 	}
 	wait, err := a.pace()
 	if wait > 0 {
+		timer := a.all.clock.NewTimer(wait)
+		defer timer.Stop()
 		select {
-		case <-a.all.clock.After(wait):
+		case <-timer.Chan():
 		case <-giveUp:
 		}
 	}

@@ -34,10 +34,15 @@ func (a *accepted) socket(raw net.Conn) *socket {
 	s := newSocket(raw)
 	s.table, s.host = a, secure.HostOf(raw.RemoteAddr())
 	a.mu.Lock()
-	evicted := a.unknown.Enter(s, s.host, min(maxUnknown, a.limit-int(a.known.All)))
+	free := a.limit - int(a.known.All)
+	evicted := a.unknown.Enter(s, s.host, min(maxUnknown, free))
 	a.mu.Unlock()
-	if evicted != nil {
-		_ = evicted.Close()
+	if evicted == nil {
+		return s
+	}
+	_ = evicted.Close()
+	if free < maxUnknown && a.full != nil {
+		a.full()
 	}
 	return s
 }

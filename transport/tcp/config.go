@@ -2,7 +2,6 @@ package tcp
 
 import (
 	"fmt"
-	"net/netip"
 	"time"
 )
 
@@ -26,8 +25,8 @@ type Config struct {
 	// MaxSockets is how many sockets that others have dialed may be open, at least 2. The clients of one host may have nearly half
 	// of them. Sockets of peers that have not authenticated give way to new ones.
 	MaxSockets int
-	// Proxies has the networks of trusted proxies. Their connections must begin with a header of the PROXY protocol, version 1 or 2.
-	Proxies []netip.Prefix
+	// Proxies are the trusted proxies.
+	Proxies Proxies
 }
 
 // DefaultConfig returns a Config that detects a half-open connection within five seconds.

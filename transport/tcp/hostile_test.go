@@ -96,7 +96,7 @@ func TestNoHostTakesAllSockets(t *testing.T) {
 		}
 		silent()
 		require.Equal(t, []int{7, 3, 2, 1, 0}, []int{kept(1, false), kept(2, false), kept(3, false), kept(4, false), kept(5, false)})
-		require.Equal(t, 5*16-13, refused)
+		require.Equal(t, len(all)-open(all), refused)
 		require.Equal(t, 1, kept(6, true), "there is room for a node")
 		silent()
 		require.Equal(t, cfg.MaxSockets, open(all))

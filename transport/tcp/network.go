@@ -53,7 +53,7 @@ type Deps struct {
 	Clock clockwork.Clock
 	// Resolver finds the addresses of names. Every Dial asks it. If it is nil, Sockets gets each address as it is.
 	Resolver race.Resolver
-	// Full, if not nil, is called when a socket is refused because of Config.MaxSockets. It must return quickly.
+	// Full, if not nil, is called when a socket is refused or evicted because of Config.MaxSockets. It must return quickly.
 	Full func()
 	// Refused, if not nil, is told of a proxy that has sent no valid header. It must return quickly.
 	Refused func(remote net.Addr, why error)

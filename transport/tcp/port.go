@@ -36,7 +36,7 @@ type PortConfig struct {
 	// From has the networks whose hosts may connect. If it is empty, all may.
 	From []netip.Prefix
 	// Proxies, MaxSockets and HandshakeTimeout are as in Config.
-	Proxies          []netip.Prefix
+	Proxies          Proxies
 	MaxSockets       int
 	HandshakeTimeout time.Duration
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/transport/certs/certstest"
+	"lockstep/transport/proxy"
 	"lockstep/transport/secure"
 	"lockstep/transport/tcp"
 )
@@ -131,7 +132,8 @@ func TestOnlyTrustedProxiesNameTheirClients(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				listener, _ := echoPort(t, tcp.PortConfig{Plain: true, From: networks("192.0.2.0/24"), Proxies: networks(c.proxies)})
+				proxies := tcp.Proxies{From: networks(c.proxies), ReadHeader: proxy.ReadHeader}
+				listener, _ := echoPort(t, tcp.PortConfig{Plain: true, From: networks("192.0.2.0/24"), Proxies: proxies})
 				conn := listener.dial()
 				go func() { _, _ = io.WriteString(conn, c.header+"*") }()
 				answer, _ := io.ReadAll(conn)

@@ -8,8 +8,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-
-	"github.com/pires/go-proxyproto"
 )
 
 // maxProxyHeader bounds the header of the PROXY protocol with its extensions.
@@ -18,18 +16,25 @@ const maxProxyHeader = 2 << 10
 // errProxyHeader says that a trusted proxy has not named its client.
 var errProxyHeader = errors.New("this address is in proxy.from, but sent no valid PROXY header: configure the proxy to send one")
 
-// readProxyHeader learns the client's address if the peer is in one of the trusted networks. Such a peer must send a header of
-// https://www.haproxy.org/download/3.0/doc/proxy-protocol.txt. If that were optional, its clients could send their own.
+// Proxies describes the proxies that may name their clients. The zero value trusts none.
+type Proxies struct {
+	// From has their networks. Each connection from there must begin with a header. If that were optional, clients could send their own.
+	From []netip.Prefix
+	// ReadHeader is proxy.ReadHeader. It is required unless From is empty.
+	ReadHeader func(*bufio.Reader) (client net.Addr, err error)
+}
+
+// readProxyHeader learns the client's address if the peer is a trusted proxy.
 // report, if not nil, is told of a missing or malformed header.
-func (s *socket) readProxyHeader(trusted []netip.Prefix, report func(net.Addr, error)) error {
-	if !within(trusted, s.RemoteAddr()) {
+func (s *socket) readProxyHeader(trusted Proxies, report func(net.Addr, error)) error {
+	if !within(trusted.From, s.RemoteAddr()) {
 		return nil
 	}
 	if _, err := s.peek(); err != nil {
 		return err // a health check
 	}
 	in := bufio.NewReaderSize(s, maxProxyHeader)
-	header, err := proxyproto.Read(in)
+	client, err := trusted.ReadHeader(in)
 	if err != nil {
 		err = fmt.Errorf("%w (%w)", errProxyHeader, err)
 		if report != nil {
@@ -39,8 +44,8 @@ func (s *socket) readProxyHeader(trusted []netip.Prefix, report func(net.Addr, e
 	}
 	rest, _ := in.Peek(in.Buffered()) // it does not read
 	s.unread = bytes.Clone(rest)
-	if source, _, isTCP := header.TCPAddrs(); isTCP && header.Command.IsProxy() {
-		s.proxied = source
+	if client != nil {
+		s.proxied = client
 		s.table.move(s)
 	}
 	return nil

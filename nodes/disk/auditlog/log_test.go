@@ -18,7 +18,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/engine"
 	"lockstep/nodes/audit"
+	"lockstep/nodes/group/replica"
 )
 
 func config(t *testing.T) Config {
@@ -257,11 +259,12 @@ func TestPositionSaysWhatANodeHasSeen(t *testing.T) {
 	known := []byte("1 4711\n")
 	require.NoError(t, os.WriteFile(join(cfg.Directory, positionFile), known, 0o600))
 	l := opened(t, cfg)
+	l.Applied(engine.New(engine.DefaultConfig(1)), &replica.Applied{Entry: engine.Entry{Index: 4712}})
 	require.Eventually(t, func() bool {
 		info, err := os.Stat(join(cfg.Directory, positionFile))
 		return err == nil && info.Size() > int64(len(known)) // it pads the numbers
 	}, 10*time.Second, 20*time.Millisecond, "the log does not note how far the node has got")
-	assert.Equal(t, audit.Position{Epoch: 1, Index: 4711}, l.files.through())
+	assert.Equal(t, audit.Position{Epoch: 1, Index: 4712}, l.files.through())
 	epoch, at := LastEntry(cfg.Directory)
 	assert.EqualValues(t, 1, epoch)
 	assert.False(t, at.IsZero())
