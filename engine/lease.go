@@ -55,13 +55,13 @@ func (e *Engine) WaitingLease(secretHash [32]byte) (id SessionID, waits bool) {
 	return s.id, s.waiters > 0
 }
 
-// HasLease reports whether a principal has a lease with a secret, or whether that secret has a receipt.
+// HasLease reports whether a principal has a lease with a secret, or a receipt for it.
 func (e *Engine) HasLease(principal string, secretHash [32]byte) bool {
 	if s, found := e.findLease(secretHash); found {
 		return s.client.Principal == principal
 	}
-	_, used := e.receiptOf(secretHash)
-	return used
+	r, used := e.receiptOf(secretHash)
+	return used && r.principal == principal
 }
 
 func (e *Engine) findLease(secretHash [32]byte) (*session, bool) {

@@ -99,9 +99,12 @@ func TestPrincipalWithoutRightsCausesNoLogEntry(t *testing.T) {
 		earlier := nobody.want("200", "Lease/Acquire", `{"path":"/x","untilReleased":true}`).field("secret")
 		b.allow("")
 		clock.Sleep(time.Minute)
+		foreign := rand.Text()
+		b.user("a", "n1").want("404 lease_unknown", "Lease/Release", bySecret, foreign) // this leaves a receipt
 		before := b.Node(b.Leader()).Stats().Raft.LastIndex
 		for _, method := range []string{"Acquire", "Extend", "Release"} {
 			nobody.want("403 forbidden", "Lease/"+method, `{"path":"/x","secret":%q}`, rand.Text())
+			nobody.want("403 forbidden", "Lease/"+method, `{"path":"/x","secret":%q}`, foreign)
 		}
 		nobody.want("403 forbidden", "Session/TakeOverSession", `{"session":1,"nonce":1,"secret":%q}`, rand.Text()[:24])
 		nobody.state("403 forbidden", "LOCK", "one")
