@@ -32,7 +32,7 @@ func TestTTLIsLongerWhileTheLeaderIsBehind(t *testing.T) {
 				c.Net().SetLatency(follower, leader, latency)
 			}
 		}
-		slow(175 * time.Millisecond)
+		slow(150 * time.Millisecond)
 		mono.Sleep(5 * time.Second)
 		require.Equal(t, leader, c.Leader())
 		assert.Equal(t, 4*asked, s.TTL())

@@ -177,7 +177,7 @@ func (x codec) leaseRecord(s *session) codec {
 	}
 	x = x.hash(&s.secretHash).string(&s.client.Principal).string(&s.client.Label).span(&s.ttl, MaxKeyHold)
 	x = x.position(&s.opened).logTime(&s.openedTime).position(&s.grantsChanged)
-	x = x.uint(&s.lease.request).string(&s.lease.path).logTime(&s.lease.claimBy).span(&s.lease.longest, MaxKeyHold).byte((*byte)(&s.lost))
+	x = x.uint(&s.lease.request).string(&s.lease.path).logTime(&s.lease.claimBy).span(&s.longestHold, MaxKeyHold).byte((*byte)(&s.lost))
 	if s.isKey() {
 		x = x.string(&s.lease.data)
 	}

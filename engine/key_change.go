@@ -71,7 +71,7 @@ func (e *Engine) putKey(u *user, c *ChangeKeys, k *KeyChange) {
 
 func (e *Engine) holdKey(k *KeyChange) {
 	s, until := e.touchSession(e.recordOfKey(k.Path)), LogTime(0)
-	s.lease.longest = max(s.lease.longest, s.ttl)
+	s.longestHold = max(s.longestHold, s.ttl)
 	s.ttl = k.Hold
 	if k.Hold != 0 {
 		until = logtime.Add(e.time, k.Hold)

@@ -22,8 +22,6 @@ type lease struct {
 	path    string
 	// claimBy is when the lease ends unless its request is repeated. It is 0 once an answer has reported the grants.
 	claimBy LogTime
-	// longest is the longest hold that the lease has had besides its current ttl. A new epoch keeps it for as long.
-	longest time.Duration
 	// data is the value of a key.
 	data string
 }

@@ -78,7 +78,7 @@ func (e *Engine) extendLease(c *ExtendLease) Result {
 		_ = e.addReceipt(hash, c.Principal, receipt{reason: ReasonSecretReused})
 	}
 	s = e.touchSession(s)
-	s.lease.longest = max(s.lease.longest, c.Hold)
+	s.longestHold = max(s.longestHold, c.Hold)
 	for l, g := range e.grantsOf(s) {
 		e.prolong(s, l, g, cmp.Or(c.Hold, s.ttl))
 	}

@@ -116,7 +116,7 @@ func (e *Engine) carryOverLease(s *session, atLeast time.Duration) {
 		e.leases--
 	}
 	s.lost, s.lease.claimBy = cmp.Or(s.lost, EndBroken), 0
-	e.keepHolds(s, max(s.ttl, s.lease.longest, atLeast))
+	e.keepHolds(s, max(s.ttl, s.longestHold, atLeast))
 }
 
 // keepHolds lets no hold of a session or a lease end within d.

@@ -62,6 +62,9 @@ type session struct {
 	ages []ownerAge
 	// lease is nil in the record of a session.
 	lease *lease
+	// longestHold is the longest hold that a lease has had besides its current ttl. A new epoch keeps it for as long. It is stored here
+	// because this record has room in its size class.
+	longestHold time.Duration
 
 	// The following fields follow from the locks and are not encoded.
 	grants uint32

@@ -15,7 +15,7 @@ import (
 func TestRecordsStaySmall(t *testing.T) {
 	assert.LessOrEqual(t, int(unsafe.Sizeof(lock{})), 208)
 	assert.LessOrEqual(t, int(unsafe.Sizeof(session{})), 352)
-	assert.LessOrEqual(t, int(unsafe.Sizeof(lease{})), 64)
+	assert.LessOrEqual(t, int(unsafe.Sizeof(lease{})), 48)
 }
 
 func TestProp_LastTokensAreAnArray(t *testing.T) {

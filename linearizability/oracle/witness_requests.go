@@ -107,7 +107,7 @@ func (w *witness) answer(l history.Line, e history.Answer) {
 		e.Result.Limit == "": // the leader keeps principals without any right out of the log
 		a.decided = true
 		w.checked()
-		if w.aclHistory.meets(e.Client, "", 0, l.Seq) {
+		if w.aclHistory.meets(e.Client, "", w.aclHistory.known(a.first), l.Seq) {
 			w.broke([]uint64{a.first, l.Seq}, "%s is refused for lack of any right, although the log says otherwise", a.command)
 		}
 	default:
