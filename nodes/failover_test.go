@@ -59,13 +59,19 @@ func (l slowLog) StoreLogs(entries []*raft.Log) error {
 	return l.Store.StoreLogs(entries)
 }
 
-func TestDisksThatStallFor700MillisecondsCostNoLeader(t *testing.T) {
-	takes := map[string]*atomic.Int64{}
-	cfg := nodestest.Config{Stores: func(name string) raftwire.Stores {
+// withSlowLogs configures a cluster whose nodes have a slowLog each. takes has the duration of a write, by node.
+func withSlowLogs() (cfg nodestest.Config, takes map[string]*atomic.Int64) {
+	takes = map[string]*atomic.Int64{}
+	cfg.Stores = func(name string) raftwire.Stores {
 		takes[name] = new(atomic.Int64)
 		store := memstore.New()
 		return raftwire.Stores{Log: slowLog{store, takes[name]}, Stable: store, Snapshots: store}
-	}}
+	}
+	return cfg, takes
+}
+
+func TestDisksThatStallFor700MillisecondsCostNoLeader(t *testing.T) {
+	cfg, takes := withSlowLogs()
 	inCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
 		leader := c.Leader()
 		network, _ := c.Client("someone")
@@ -121,12 +127,7 @@ func TestSlowDisks(t *testing.T) {
 		"all, very":              {[3]time.Duration{3 * time.Second, 3 * time.Second, 3 * time.Second}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			takes := map[string]*atomic.Int64{}
-			cfg := nodestest.Config{Stores: func(name string) raftwire.Stores {
-				takes[name] = new(atomic.Int64)
-				store := memstore.New()
-				return raftwire.Stores{Log: slowLog{store, takes[name]}, Stable: store, Snapshots: store}
-			}}
+			cfg, takes := withSlowLogs()
 			inCluster(t, cfg, func(t *testing.T, cluster *nodestest.Cluster) {
 				old := cluster.Leader()
 				pass(time.Second)

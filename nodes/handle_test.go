@@ -450,7 +450,8 @@ func TestCallerThatHasEndedGetsNothing(t *testing.T) {
 		}
 		assert.True(t, h.Ended())
 		servesNothing := []string{
-			"Close", "Principal", "Ended", "IgnoreEvents", "ShedAfter", "Permit", "Charge", "Reserve", "WaitToDecode", "Sending", "Work",
+			"Close", "Principal", "Ended", "IgnoreEvents", "ShedAfter", "Permit",
+			"Charge", "ChargeOverhead", "Reserve", "WaitToDecode", "Sending", "Work",
 		}
 		for method := range reflect.TypeOf(h.Caller).Methods() {
 			if !slices.Contains(servesNothing, method.Name) {

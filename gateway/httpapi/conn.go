@@ -30,10 +30,9 @@ type clientConn struct {
 	// uncharged counts the requests in progress that are not charged to any principal.
 	uncharged atomic.Int32
 
-	// spent is the cost of the input that is neither charged to budgets nor covered by requests. Only Read uses frames.
-	spent   atomic.Int64
-	budgets *budgets
-	frames  frameCounter
+	// spent is the cost of the input that is neither charged to a principal nor covered by requests. Only Read uses frames.
+	spent  atomic.Int64
+	frames frameCounter
 	// loggedIn is closed when the connection has its first caller, and done by Close.
 	loggedIn, done chan struct{}
 
@@ -41,8 +40,8 @@ type clientConn struct {
 	mu      sync.Mutex
 	callers map[transport.Peer]*caller
 	closed  bool
-	// payer is the principal of the last request.
-	payer string
+	// payer is the caller of the last request.
+	payer *caller
 }
 
 type connKey struct{}
@@ -74,16 +73,11 @@ func answerAndClose(w http.ResponseWriter, r *http.Request, write func()) {
 	write()
 }
 
-// inUse reports whether the connection has a caller that has not ended.
+// inUse reports whether the connection's last caller has not ended.
 func (cc *clientConn) inUse() bool {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()
-	for _, c := range cc.callers {
-		if !c.Ended() {
-			return true
-		}
-	}
-	return false
+	return cc.payer != nil && !cc.payer.Ended()
 }
 
 // closeAfter closes the connection after a response. With HTTP/2, only the second call does, because curl 7.88 loses the body of a
@@ -160,8 +154,8 @@ func (cc *clientConn) caller(peer transport.Peer) (*caller, error) {
 	if cc.closed {
 		return nil, net.ErrClosed
 	}
-	cc.payer = peer.Principal
 	if c := cc.callers[peer]; c != nil && !c.Ended() {
+		cc.payer = c
 		return c, nil
 	}
 	admitted, err := cc.admit(peer)
@@ -174,8 +168,9 @@ func (cc *clientConn) caller(peer transport.Peer) (*caller, error) {
 		cc.callers = map[transport.Peer]*caller{}
 		close(cc.loggedIn)
 	}
-	cc.callers[peer] = &caller{Caller: admitted}
-	return cc.callers[peer], nil
+	cc.payer = &caller{Caller: admitted}
+	cc.callers[peer] = cc.payer
+	return cc.payer, nil
 }
 
 // admit returns a new serve.Caller, which must be closed.

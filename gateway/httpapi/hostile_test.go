@@ -20,7 +20,7 @@ import (
 )
 
 func TestFramesThatAreNoRequestHaveABudget(t *testing.T) {
-	for principal, most := range map[string]float64{"": allowance, "a": inputLimit.Burst + 3*inputLimit.PerSecond} {
+	for principal, most := range map[string]float64{"": allowance, "a": 14 << 20} {
 		inBed(t, func(t *testing.T, b *bed) {
 			conn := dial(b.servers["n1"], principal)
 			defer conn.Close()

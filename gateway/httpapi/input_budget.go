@@ -3,12 +3,8 @@ package httpapi
 import (
 	"bytes"
 	"errors"
-	"maps"
 	"net"
-	"sync"
 	"time"
-
-	"lockstep/internal/ratelimit"
 )
 
 // net/http reads, parses and answers much that never reaches a handler: frames of unknown kinds, pings, settings, resets, padding and
@@ -27,33 +23,9 @@ const (
 	maxSavings = 256 << 10
 	// loginPatience is how long a connection that has spent its allowance waits for a password check that may be under way.
 	loginPatience = 3 * time.Second
-	// pruneBudgetsAt is the number of principals at which the budgets of idle ones are dropped.
-	pruneBudgetsAt = 1024
 )
 
-// inputLimit applies to all connections of a principal together. It takes a few per cent of a core.
-var inputLimit = ratelimit.Limit{PerSecond: 2 << 20, Burst: 8 << 20}
-
 var errMuchInput = errors.New("it sent too much to the HTTP API without logging in")
-
-// budgets holds the budget of each principal.
-type budgets struct {
-	mu sync.Mutex
-	of map[string]*ratelimit.TokenBucket
-}
-
-// charge returns how long the principal has to wait.
-func (b *budgets) charge(principal string, cost int64, now time.Time) time.Duration {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.of[principal] == nil {
-		if len(b.of) >= pruneBudgetsAt {
-			maps.DeleteFunc(b.of, func(_ string, bucket *ratelimit.TokenBucket) bool { return bucket.Full(inputLimit, now) })
-		}
-		b.of[principal] = new(ratelimit.TokenBucket)
-	}
-	return b.of[principal].Take(inputLimit, float64(cost), now)
-}
 
 // Read implements net.Conn. It pauses while the connection's principal is over its budget.
 func (cc *clientConn) Read(p []byte) (int, error) {
@@ -79,10 +51,10 @@ func (cc *clientConn) pay() error {
 		return errMuchInput
 	}
 	cc.mu.Lock()
-	principal := cc.payer
+	payer := cc.payer
 	cc.mu.Unlock()
 	select {
-	case <-cc.clock.After(cc.budgets.charge(principal, cc.spent.Swap(0), cc.clock.Now())):
+	case <-cc.clock.After(payer.ChargeOverhead(int(cc.spent.Swap(0)))):
 		return nil
 	case <-cc.done:
 		return net.ErrClosed

@@ -20,7 +20,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/ratelimit"
 	"lockstep/nodes/group/watch"
 	"lockstep/nodes/serve"
 	"lockstep/transport"
@@ -74,7 +73,6 @@ type Server struct {
 	routes   map[string]route
 	http     *http.Server
 	listener listener
-	budgets  budgets
 }
 
 // route is the handler and the limits for one URL path.
@@ -93,7 +91,6 @@ type route struct {
 // New starts a Server. The caller must call Close. clock must be the clock that connections use for their deadlines.
 func New(cfg Config, node Node, clock clockwork.Clock, logger *slog.Logger) *Server {
 	s := &Server{cfg: cfg, node: node, clock: clock, routes: routes()}
-	s.budgets.of = map[string]*ratelimit.TokenBucket{}
 	s.listener = listener{conns: make(chan net.Conn), closed: make(chan struct{})}
 	s.http = &http.Server{
 		Handler: recoverPanics(http.HandlerFunc(s.serve), logger), ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
@@ -118,7 +115,7 @@ func (s *Server) Serve(conn Conn) {
 	_ = conn.SetReadDeadline(s.clock.Now().Add(readTimeout)) // fails only if the connection is closed
 	cc := &clientConn{
 		Conn: conn, node: s.node, clock: s.clock, address: conn.RemoteAddr().String(),
-		budgets: &s.budgets, loggedIn: make(chan struct{}), done: make(chan struct{}),
+		loggedIn: make(chan struct{}), done: make(chan struct{}),
 	}
 	select {
 	case s.listener.conns <- cc:

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lockstep/internal/ratelimit"
 	"lockstep/nodes/serve"
 )
 
@@ -26,6 +25,8 @@ const (
 	// drainTimeout is how long a closing connection discards input. Closing with unread input causes a TCP reset, which can
 	// lose the last reply.
 	drainTimeout = 250 * time.Millisecond
+	// freeDrain is how many bytes it discards without charging a principal.
+	freeDrain = 2 * bufferSize
 )
 
 // conn is the connection of one client. One goroutine serves it.
@@ -115,18 +116,21 @@ func (c *conn) close() {
 	_ = c.socket.Close()
 }
 
-// drainLimit bounds the bytes that all closing connections discard.
-var drainLimit = ratelimit.Limit{PerSecond: 32 * maxCommand, Burst: 32 * maxCommand}
-
-// drain discards input for up to drainTimeout. Beyond drainLimit it only waits, which lets the reply arrive, too.
+// drain discards input for up to drainTimeout. Beyond freeDrain, the principal has to pay for it. If it cannot, drain only waits,
+// which lets the reply arrive, too.
 func (c *conn) drain() {
 	clock := c.server.clocks.Mono
 	end := clock.Now().Add(drainTimeout)
-	for err := c.socket.SetReadDeadline(end); err == nil; _, err = io.CopyN(io.Discard, &c.ahead, bufferSize) {
-		if !c.server.drained.Allow(drainLimit, bufferSize, clock.Now()) {
-			clock.Sleep(clock.Until(end))
-			return
-		}
+	if c.socket.SetReadDeadline(end) != nil {
+		return
+	}
+	_, err := io.CopyN(io.Discard, &c.ahead, freeDrain)
+	for err == nil && c.login != nil && c.login.account.ChargeOverhead(0) == 0 {
+		c.login.account.ChargeOverhead(freeDrain)
+		_, err = io.CopyN(io.Discard, &c.ahead, freeDrain)
+	}
+	if err == nil {
+		clock.Sleep(clock.Until(end))
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"lockstep/gateway/redis/lua"
-	"lockstep/internal/ratelimit"
 	"lockstep/nodes/serve"
 	"lockstep/nodes/share"
 	"lockstep/transport"
@@ -60,7 +59,6 @@ type Server struct {
 	// shortTasks lets connections without credit run one short task at a time; see runThrottled.
 	shortTasks *share.FairSemaphore
 	links      links
-	drained    ratelimit.TokenBucket
 	// running is canceled when connections must stop accepting commands, and alive when their sockets must be closed.
 	running, alive context.Context //nolint:containedctx // they belong to the server, not to a request
 	stop, abort    context.CancelFunc

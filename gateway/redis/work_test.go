@@ -146,9 +146,9 @@ func TestLongCommandsOfStrangersAreNotRead(t *testing.T) {
 		b.allow("", "")
 		require.Regexp(t, "^-NOPERM", b.dial("nobody", "n1").do("ECHO 300000*x"))
 		command, read := []byte(encode("ECHO 500000*x")), make(chan int)
-		for range 200 {
+		for i := range 200 {
 			near, far := net.Pipe()
-			b.servers["n1"].Serve(pipe{far, ""})
+			b.servers["n1"].Serve(pipe{far, []string{"", "nobody"}[i%2]})
 			go func() { _, _ = io.Copy(io.Discard, near) }()
 			go func() {
 				n, _ := near.Write(command)
@@ -159,6 +159,6 @@ func TestLongCommandsOfStrangersAreNotRead(t *testing.T) {
 		for range 200 {
 			all += <-read
 		}
-		require.LessOrEqual(t, all, int(drainLimit.Burst)+200*bufferSize)
+		require.LessOrEqual(t, all, 16<<20)
 	})
 }

@@ -58,7 +58,7 @@ var rules = []rule{
 	{"internal/span", []string{}, "it parses durations"},
 	{"internal/suggest", []string{}, "it corrects the spelling of any command"},
 	{"internal/version", []string{}, "it reads the build information"},
-	{"internal/settings", []string{"internal/...", "nodes/...", "transport/...", "engine"}, "it reads the options of a node, and starts none"},
+	{"internal/settings", []string{"internal/...", "nodes/...", "transport/..."}, "it reads the options of a node, and starts none"},
 	{"internal/survivors", []string{"internal/version", "nodes/peers", "api/...", "transport/..."}, "it only asks which nodes still run"},
 	{"internal/procgroup", []string{}, "it starts any program"},
 	{"chaos/process", []string{
@@ -84,18 +84,12 @@ var rules = []rule{
 	}, "the simulator needs no command"},
 	{
 		"gateway/redis",
-		[]string{
-			"gateway/redis/lua", "nodes/serve", "nodes/share", "engine", "api/...", "transport", "transport/certs", "transport/clocks",
-			"internal/ratelimit",
-		},
+		[]string{"gateway/redis/lua", "nodes/serve", "nodes/share", "engine", "api/...", "transport", "transport/certs", "transport/clocks"},
 		"a gateway translates for Handle, and reaches neither the log nor a socket",
 	},
 	{
 		"gateway",
-		[]string{
-			"nodes/serve", "nodes/group/watch", "engine", "engine/logtime", "api/...", "transport", "transport/certs", "transport/password",
-			"internal/ratelimit",
-		},
+		[]string{"nodes/serve", "nodes/group/watch", "engine", "engine/logtime", "api/...", "transport", "transport/certs", "transport/password"},
 		"a gateway translates for Handle, and reaches neither the log nor a socket",
 	},
 	{"docs/examples", []string{"client"}, "examples import what users import"},

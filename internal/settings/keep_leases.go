@@ -1,12 +1,11 @@
 package settings
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/spf13/pflag"
 
-	"lockstep/engine"
+	"lockstep/nodes/group/epoch"
 )
 
 // defaultKeepLeases covers the usual extensions of leases, and adds little to the outage that precedes a restore.
@@ -26,8 +25,5 @@ func (v *hold) Set(s string) error {
 	if err := v.duration.Set(s); err != nil {
 		return err
 	}
-	if d := time.Duration(v.duration); d < 0 || d > engine.MaxHold {
-		return fmt.Errorf("%v is outside the range 0 to %v", d, engine.MaxHold)
-	}
-	return nil
+	return epoch.CheckHold(time.Duration(v.duration))
 }

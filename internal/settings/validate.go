@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"lockstep/engine"
 	"lockstep/nodes/disk"
+	"lockstep/nodes/group/epoch"
 	"lockstep/nodes/group/expiry"
 )
 
@@ -88,8 +88,7 @@ func (l *Loaded) Validate() error {
 	c.check("form.after", l.Form.After >= 0 && l.Form.After <= MaxFormAfter, "%v is outside the range 0 to %v", l.Form.After, MaxFormAfter)
 	c.check("form.ignore-before", time.Until(l.Form.IgnoreBefore) < time.Hour,
 		"it is in the future, so the loss of the new cluster would go unnoticed, too: use the current time")
-	c.check("form.first-token", l.Form.FirstToken <= uint64(engine.FirstToken(engine.MaxEpoch)),
-		"%d leaves no room for tokens, which have 53 bits", l.Form.FirstToken)
+	c.verdict("form.first-token", epoch.CheckFirstToken(l.Form.FirstToken))
 	c.check("stop.timeout", l.Stop.Timeout > 0 && l.Stop.Timeout <= MaxStopTimeout,
 		"%v is outside the range 0 to %v", l.Stop.Timeout, MaxStopTimeout)
 	return errors.Join(c.problems...)

@@ -89,6 +89,12 @@ func (c *Caller) chargeBytes(bytes int) time.Duration {
 	return c.conn.account.ChargeBytes(bytes, c.server.clocks.Mono.Now())
 }
 
+// ChargeOverhead charges the principal for input that belongs to no request, even after the caller has ended. It returns how long the
+// gateway must wait before it reads more.
+func (c *Caller) ChargeOverhead(bytes int) time.Duration {
+	return c.conn.account.ChargeOverhead(bytes, c.server.clocks.Mono.Now())
+}
+
 // Sending charges the principal for an encoded answer while send runs. If the principal has too many unread answers, it returns
 // a *ProblemError and does not call send.
 func (c *Caller) Sending(bytes int, send func()) error {

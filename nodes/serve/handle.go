@@ -70,8 +70,8 @@ func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame
 	switch answer := in.collect(a); {
 	case answer != nil && answer.GetProblem() == nil:
 		return answer, nil
-	case ctx.Err() != nil && answer.GetProblem().GetCode() != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED: // others may follow from that
-		return nil, context.Cause(ctx)
+	case ctx.Err() != nil && answer.GetProblem().GetCode() != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:
+		return nil, context.Cause(ctx) // any other problem may just be a consequence of the cancellation
 	default:
 		return nil, &ProblemError{answer.GetProblem()}
 	}

@@ -28,6 +28,8 @@ const (
 var (
 	// arrivalLimit counts bytes.
 	arrivalLimit = ratelimit.Limit{PerSecond: arrivingPerSecond, Burst: arrivingPerSecond}
+	// overheadLimit counts bytes of input that belongs to no request. It takes a few per cent of a core.
+	overheadLimit = ratelimit.Limit{PerSecond: 2 << 20, Burst: 8 << 20}
 	// workLimit counts seconds of CPU time.
 	workLimit = ratelimit.Limit{PerSecond: 1.0 / workShare, Burst: workBurst.Seconds()}
 )
@@ -37,7 +39,7 @@ const pruneThreshold = 1024
 
 // spent holds the token buckets of a principal. They outlive its connections.
 type spent struct {
-	arrived, worked ratelimit.TokenBucket
+	arrived, overhead, worked ratelimit.TokenBucket
 	// done is like worked, without what is only expected.
 	done ratelimit.TokenBucket
 	// usual is how long the node usually works for a large answer, in nanoseconds. Small ones lower it slowly.
@@ -63,6 +65,11 @@ func (a *Account) ChargeBytes(n int, now time.Time) (wait time.Duration) {
 		return 0
 	}
 	return a.arrived.Take(arrivalLimit, float64(n), now)
+}
+
+// ChargeOverhead returns how long to wait after n bytes of input that belongs to no request.
+func (a *Account) ChargeOverhead(n int, now time.Time) (wait time.Duration) {
+	return a.overhead.Take(overheadLimit, float64(n), now)
 }
 
 // ReserveWork returns how long to wait before the node works on another large answer. It charges an estimate, which SettleWork

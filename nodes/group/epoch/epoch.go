@@ -121,3 +121,19 @@ func Begin(stores raftwire.Stores, s State, cfg Config) (Begun, error) {
 	}
 	return Begun{Epoch: number, ClusterID: id.Cluster, FirstToken: uint64(engine.FirstToken(number)), Kept: keptIn(first)}, nil
 }
+
+// CheckHold returns an error if a new epoch cannot keep leases for d.
+func CheckHold(d time.Duration) error {
+	if d < 0 || d > engine.MaxHold {
+		return fmt.Errorf("%v is outside the range 0 to %v", d, engine.MaxHold)
+	}
+	return nil
+}
+
+// CheckFirstToken returns an error if no cluster can begin with a token.
+func CheckFirstToken(token uint64) error {
+	if engine.Token(token) > engine.FirstToken(engine.MaxEpoch) {
+		return fmt.Errorf("%d leaves no room for tokens, which have 53 bits", token)
+	}
+	return nil
+}
