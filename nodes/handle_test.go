@@ -209,6 +209,24 @@ func TestHandleKeepsQuotasAndPacesLargeRequests(t *testing.T) {
 	})
 }
 
+func TestCancelingARequestDoesNotEndItsPause(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		governed(t, c)
+		h := admit(t, c, node, "stranger")
+		for range 5000 {
+			began := c.Clocks().Mono.Now()
+			soon, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			_, err := serve.Handle(soon, h.Caller, listLocks(nil, "no path", "", 0))
+			cancel()
+			if serve.ProblemOf(err).GetCode() == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED {
+				require.GreaterOrEqual(t, c.Clocks().Mono.Since(began), 10*time.Millisecond)
+				return
+			}
+		}
+		require.Fail(t, "the quota was never used up")
+	})
+}
+
 // The leader dies, so the client does not know what has happened, and repeats its request with a new caller.
 func TestRepeatedRequestTakesEffectOnce(t *testing.T) {
 	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {

@@ -128,3 +128,19 @@ func TestRejectionsDoNotEndASharedConnection(t *testing.T) {
 		require.Equal(t, 1, dials)
 	})
 }
+
+// A load balancer chooses another node only for a new connection.
+func TestNodeWithoutALeaderClosesTheConnection(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		node := b.Followers()[0]
+		b.Isolate(node)
+		clock.Sleep(10 * time.Second)
+		conn := dial(b.servers[node], "a")
+		defer conn.Close()
+		fmt.Fprint(conn, "POST /lockstep.v1.LeaseService/Acquire HTTP/1.1\r\nHost: n\r\nContent-Length: 13\r\n\r\n"+`{"path":"/x"}`)
+		response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+		require.NoError(t, err)
+		require.Equal(t, "no_leader", response.Header.Get(headerReason))
+		require.True(t, response.Close)
+	})
+}

@@ -126,6 +126,8 @@ func TestValidate(t *testing.T) {
 	for _, c := range []struct{ name, from, to, want string }{
 		{"no node", "node: n1\n", "", "node: is missing"},
 		{"node with capitals", "node: n1", "node: N1", `:1: node: "N1" is not a node ID`},
+		{"traces ignored forever", "log:", "form:\n  ignore-before: 2999-01-01T00:00:00Z\nlog:", "form.ignore-before: it is in the future"},
+		{"no tokens left", "log:", "form:\n  first-token: 9007199254740991\nlog:", "leaves no room for tokens"},
 		{"no data", "data: data\n", "", "data: is missing"},
 		{"no port", "listen: 127.0.0.1:7411", "listen: 127.0.0.1", `:3: listen: "127.0.0.1" is not an address: use host:port`},
 		{"everywhere without advertise", "listen: 127.0.0.1:7411", "listen: 0.0.0.0:7411", "set the address at which others reach this node"},
@@ -238,4 +240,14 @@ func FuzzRead(f *testing.F) {
 			_ = l.Explain()
 		}
 	})
+}
+
+func TestKeepLeasesIsAHold(t *testing.T) {
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	keep := KeepLeasesFlag(flags)
+	for _, bad := range []string{"-1s", "721h", "5"} {
+		require.Error(t, flags.Set("keep-leases", bad), bad)
+	}
+	require.NoError(t, flags.Set("keep-leases", "720h"))
+	require.Equal(t, 720*time.Hour, *keep)
 }
