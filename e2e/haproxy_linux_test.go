@@ -70,7 +70,7 @@ listen redis
 		"LOCK /state HTTP/1.1\r\nHost: n\r\nAuthorization: Bearer "+password+"\r\nContent-Length: 10\r\n\r\n"+`{"ID":"1"}`), " 200 ")
 	harness.Eventually(t, "both records", func() bool { return len(history(t, c, "--action", "granted").Records) == 2 })
 	for _, r := range history(t, c, "--action", "granted").Records {
-		assert.Regexp(t, map[bool]string{true: `^127\.8\.1\.3`, false: `^127\.8\.1\.2`}[r.Path == "/state"], r.Address)
+		assert.Regexp(t, map[bool]string{true: `^127\.8\.1\.3`, false: `^127\.8\.1\.2`}[r.Path == "/state/#state"], r.Address)
 		assert.Regexp(t, `^password:\w+$`, r.Credential)
 	}
 }

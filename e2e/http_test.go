@@ -62,10 +62,14 @@ func TestThePortOfANodeServesHTTPToItsClientsOnly(t *testing.T) {
 	require.NoError(t, pairBy(kept.post, "/kept")())
 }
 
-// TestOpenTofuLocksItsState runs the real program. TestTerraformLocksAState in gateway/httpapi needs none.
-func TestOpenTofuLocksItsState(t *testing.T) {
+// These two run the real programs. TestTerraformLocksAState in gateway/httpapi needs none.
+func TestOpenTofuLocksItsState(t *testing.T)  { locksItsState(t, "tofu") }
+func TestTerraformLocksItsState(t *testing.T) { locksItsState(t, "terraform") }
+
+func locksItsState(t *testing.T, name string) {
+	t.Helper()
 	t.Parallel()
-	tofu := testenv.Program(t, "tofu")
+	program := testenv.Program(t, name)
 	c, dir := harness.StartCluster(t, harness.Options{Nodes: 1}), t.TempDir()
 	states := httptest.NewServer(http.NotFoundHandler())
 	defer states.Close()
@@ -75,14 +79,14 @@ func TestOpenTofuLocksItsState(t *testing.T) {
 	backend, _, _ = strings.Cut(backend, "```")
 	backend = strings.NewReplacer("https://state.example.com", states.URL, "n1.example.com:7411", c.WaitLeader(t).Address).Replace(backend)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.tf"), []byte(backend+`resource "terraform_data" "x" {}`), 0o600))
-	env := []string{"TF_CLI_ARGS=-no-color", "TF_HTTP_USERNAME=state", "TF_HTTP_PASSWORD=of the state's server"}
+	env := []string{"TF_CLI_ARGS=-no-color", "CHECKPOINT_DISABLE=1", "TF_HTTP_USERNAME=state", "TF_HTTP_PASSWORD=of the state's server"}
 	for variable, file := range map[string]string{"CA_CERTIFICATE": "ca.pem", "CERTIFICATE": "client.pem", "PRIVATE_KEY": "client-key.pem"} {
 		pem, err := os.ReadFile(filepath.Join(c.Data, "client", file))
 		require.NoError(t, err)
 		env = append(env, fmt.Sprintf("TF_HTTP_CLIENT_%s_PEM=%s", variable, pem))
 	}
 	start := func(args ...string) *harness.Process {
-		return harness.Start(t, harness.Command{Path: tofu, Args: append([]string{"-chdir=" + dir}, args...), Env: env})
+		return harness.Start(t, harness.Command{Path: program, Args: append([]string{"-chdir=" + dir}, args...), Env: env})
 	}
 	run := func(code int, args ...string) *harness.Process {
 		p := start(args...)
@@ -94,10 +98,17 @@ func TestOpenTofuLocksItsState(t *testing.T) {
 	crashes := start("apply")
 	crashes.Line(t, "Do you want to perform")
 	crashes.Kill(t)
+	run(1, "force-unlock", "-force", "00000000-0000-0000-0000-000000000000")
 	refused := run(1, "plan").Output()
-	require.Contains(t, refused, "OperationTypeApply")
-	_, id, _ := strings.Cut(refused, "  ID:")
 	waits := start("plan", "-lock-timeout=1m")
-	run(0, "force-unlock", "-force", strings.Fields(id)[0])
+	if name == "tofu" {
+		require.Contains(t, refused, "OperationTypeApply")
+		_, id, _ := strings.Cut(refused, "  ID:")
+		run(0, "force-unlock", "-force", strings.Fields(id)[0])
+	} else { // its "Lock Info" describes its own request
+		require.Contains(t, refused, "already locked")
+		require.Contains(t, operating(t, c)(0, "locks /terraform/prod"), "Terraform of")
+		operating(t, c)(0, "release /terraform/prod/#state --force --now")
+	}
 	require.Zero(t, waits.Wait(t), waits.Output())
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -46,14 +47,15 @@ func terraform(w http.ResponseWriter, r *http.Request) {
 	c := callOf(r.Context())
 	var info lockInfo
 	var err error
-	anyID := r.Method == "UNLOCK" && len(c.body) == 0 // `terraform force-unlock` does not send the ID
 	switch {
-	case !anyID && (json.Unmarshal(c.body, &info) != nil || info.ID == ""):
+	case r.Method == "UNLOCK" && len(c.body) == 0: // `terraform force-unlock` drops the ID, so it could free the lock of a living run
+		err = invalid("the request does not say which lock it means: find it with `lockstep locks`, and use `lockstep release --force`")
+	case json.Unmarshal(c.body, &info) != nil || info.ID == "":
 		err = invalid("the body is not Terraform's description of a lock: send a JSON object with an ID")
 	case r.Method == "LOCK":
-		err = c.lockState(r.URL.Path, info)
+		err = c.lockState(statePath(r.URL), info)
 	default:
-		err = c.unlockState(r.URL.Path, info.ID)
+		err = c.unlockState(statePath(r.URL), info.ID)
 	}
 	if locked, is := errors.AsType[*lockedError](err); is {
 		w.Header().Set("Content-Type", "application/json")
@@ -63,6 +65,23 @@ func terraform(w http.ResponseWriter, r *http.Request) {
 	} else if err != nil {
 		writeError(w, r, err)
 	}
+}
+
+var escapeSegment = strings.NewReplacer("%", "%25", "/", "%2F", "#", "%23")
+
+// statePath returns the lock for an address. It lies below the address's path, so that rights there apply. Its last segment occurs in
+// no address, so that no state covers another one.
+func statePath(address *url.URL) string {
+	segments := strings.Split(strings.TrimSuffix(address.EscapedPath(), "/"), "/")
+	for i, escaped := range segments {
+		plain, _ := url.PathUnescape(escaped) // EscapedPath returns a valid encoding
+		segments[i] = escapeSegment.Replace(plain)
+	}
+	path := strings.Join(segments, "/") + "/#state"
+	if address.RawQuery != "" {
+		path += "?" + escapeSegment.Replace(address.RawQuery)
+	}
+	return path
 }
 
 // lockState acquires the lock without waiting and without a TTL. It returns a *lockedError if someone else holds it.
@@ -90,20 +109,18 @@ func (c *call) lockState(path string, info lockInfo) error {
 	return &lockedError{holder.lockInfo}
 }
 
-// unlockState releases the lock if it has the given ID, or regardless of its ID if id is empty. An empty id, or a lock of
-// another principal, requires the "force" right.
+// unlockState releases the lock if it has the given ID. A lock of another principal requires the "force" right.
 func (c *call) unlockState(path, id string) error {
 	holder, err := c.stateHolder(path)
 	switch {
 	case err != nil || holder.token == 0: // a retry finds the lock free
 		return err
-	case holder.Secret == "" || id != "" && id != holder.ID:
+	case holder.Secret == "" || id != holder.ID:
 		return &lockedError{holder.lockInfo}
-	case id != "":
-		_, err := c.ask(c, frameOf(&lockstepv1.ReleaseLease{Secret: []byte(holder.Secret), Token: holder.token}))
-		if reasonOf(err) != lockstepv1.Reason_REASON_LEASE_UNKNOWN {
-			return err
-		}
+	}
+	_, err = c.ask(c, frameOf(&lockstepv1.ReleaseLease{Secret: []byte(holder.Secret), Token: holder.token}))
+	if reasonOf(err) != lockstepv1.Reason_REASON_LEASE_UNKNOWN {
+		return err
 	}
 	return c.force(path, holder.token)
 }
@@ -133,6 +150,12 @@ func (c *call) stateHolder(path string) (holder stateLock, err error) {
 	if value.GetGrant() != 0 && json.Unmarshal(value.GetData(), &holder) == nil && strings.HasPrefix(holder.Secret, serve.ScopedPrefix) {
 		holder.token, holder.Path = value.GetGrant(), cmp.Or(holder.Path, path)
 		return holder, nil
+	}
+	// Other programs lock the path of the address itself.
+	if len(lock.GetHolders()) == 0 && err == nil {
+		path = path[:strings.LastIndexByte(path, '/')]
+		answer, _ = c.ask(c, frameOf(&lockstepv1.Explain{Path: path, Limit: 1})) // only for the description
+		lock = answer.GetExplanation().GetLock()
 	}
 	holder = stateLock{lockInfo: lockInfo{ID: "none", Path: path, Info: fmt.Sprintf("see `lockstep explain %s`", path)}}
 	for _, g := range lock.GetHolders()[:min(1, len(lock.GetHolders()))] {

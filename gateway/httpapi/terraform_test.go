@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"crypto/rand"
 	"fmt"
 	"strings"
 	"testing"
@@ -31,9 +32,9 @@ func TestTerraformLocksAState(t *testing.T) {
 		clock.Sleep(time.Minute)
 		holder := a.state("423 held", "LOCK", "two")
 		require.JSONEq(t, `{"ID":"one","Operation":"OperationTypeApply","Info":"","Who":"ci@runner","Version":"1.11.5",`+
-			`"Created":"2026-12-28T01:02:03.456789Z","Path":"/open/prod"}`, holder.body)
+			`"Created":"2026-12-28T01:02:03.456789Z","Path":"/open/prod/#state"}`, holder.body)
 		a.state("423 held", "UNLOCK", "two")
-		a.state("403 forbidden", "UNLOCK", "")
+		root.state("400 invalid", "UNLOCK", "")
 		other.state("423 held", "LOCK", "one")
 		other.state("403 forbidden", "UNLOCK", "one")
 		b.user("c", "n1").state("403 forbidden", "UNLOCK", "two")
@@ -42,13 +43,15 @@ func TestTerraformLocksAState(t *testing.T) {
 
 		a.state("200", "LOCK", "two")
 		root.state("200", "UNLOCK", "two")
-		a.state("200", "LOCK", "three")
-		root.state("200", "UNLOCK", "")
 
-		other.want("200", "Lease/Acquire", `{"path":"/open/prod","label":"a script","secret":"0123456789abcdef","value":%q}`,
-			`{"ID":"four","Secret":"0123456789abcdef"}`)
-		require.Equal(t, "b (a script)", a.state("423 held", "LOCK", "four").field("Who"))
-		root.state("423 held", "UNLOCK", "")
+		for _, path := range []string{"/open/prod", "/open/prod/#state"} {
+			secret := rand.Text()
+			other.want("200", "Lease/Acquire", `{"path":%q,"label":"a script","secret":%q,"value":%q}`,
+				path, secret, `{"ID":"four","Secret":"`+secret+`"}`)
+			require.Equal(t, "b (a script)", a.state("423 held", "LOCK", "four").field("Who"))
+			root.state("423 held", "UNLOCK", "four")
+			other.want("200", "Lease/Release", bySecret, secret)
+		}
 		a.state("400 invalid", "LOCK", "")
 	})
 }
@@ -59,8 +62,22 @@ func TestOthersCannotRewriteTerraformsLock(t *testing.T) {
 		a := b.user("a", "n1")
 		a.state("200", "LOCK", "one")
 		other, _, header := b.user("b", "n2").open()
-		token := other.want("200", "Lock/Explain", `{"path":"/open/prod"}`).field("explanation", "lock", "value", "grant")
-		other.want("403 forbidden", "Lock/SetValue", `{%s,"path":"/open/prod","token":%s,"data":"e30="}`, header(1), token)
+		token := other.want("200", "Lock/Explain", `{"path":"/open/prod/#state"}`).field("explanation", "lock", "value", "grant")
+		other.want("403 forbidden", "Lock/SetValue", `{%s,"path":"/open/prod/#state","token":%s,"data":"e30="}`, header(1), token)
 		a.state("200", "UNLOCK", "one")
+	})
+}
+
+func TestDifferentStatesAreDifferentLocks(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow("")
+		a := b.user("a", "n1")
+		names := []string{"", "/p", "/p/net", "/p%2Fnet", "/p%252Fnet", "/p?env=a", "/p?env=a/b", "/p/%23state", "/p/%23state/x", "/p%20q"}
+		for _, outcome := range []string{"200", "423 held"} {
+			for _, name := range names {
+				r := a.send("LOCK", "/open"+name, strings.NewReader(`{"ID":"`+rand.Text()+`"}`))
+				require.Equal(t, outcome, r.outcome, "%s: %s", name, r.body)
+			}
+		}
 	})
 }
