@@ -264,8 +264,8 @@ func TestCallerWithoutAStreamLearnsOfItsGrant(t *testing.T) {
 		assert.Positive(t, used(c, node, share.Answers), "unread events are charged")
 		events, err := h.Next(t.Context())
 		require.NoError(t, err)
-		assert.Equal(t, lockstepv1.EventKind_EVENT_KIND_GRANTED, events.GetEvents()[0].GetKind())
-		assert.Equal(t, queued.GetWaiter(), events.GetEvents()[0].GetWaiter())
+		assert.Equal(t, lockstepv1.EventKind_EVENT_KIND_GRANTED, events.GetSessionEvents().GetEvents()[0].GetKind())
+		assert.Equal(t, queued.GetWaiter(), events.GetSessionEvents().GetEvents()[0].GetWaiter())
 		assert.Zero(t, used(c, node, share.Answers))
 	})
 }

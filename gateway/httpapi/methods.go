@@ -61,7 +61,7 @@ func readLimit(maxBytes int) connect.HandlerOption {
 }
 
 func routeOf(m protoreflect.MethodDescriptor) route {
-	to := route{maxBytes: maxBody, serverStreams: m.IsStreamingServer()}
+	to := route{maxBytes: maxBody, serverStreams: m.IsStreamingServer(), follows: m.Name() == "Follow"}
 	requests, responses := typeOf(m.Input()), typeOf(m.Output())
 	to.request = frameOf(requests.New().Interface()).BodyName()
 	if m.Name() == "SetACL" {

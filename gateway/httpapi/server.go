@@ -86,6 +86,8 @@ type route struct {
 	request protoreflect.Name
 	// describes is set if the response is a description of the API, for which Handle charges nothing.
 	describes bool
+	// follows is set for Follow, which counts towards the quota as its GetSession does.
+	follows bool
 }
 
 // New starts a Server. The caller must call Close. clock must be the clock that connections use for their deadlines.
@@ -168,7 +170,7 @@ func (c *call) begin(w http.ResponseWriter, r *http.Request, to route) (err erro
 	if size < 0 {
 		size, r.Body = to.maxBytes, http.MaxBytesReader(w, r.Body, to.maxBytes)
 	}
-	if to.serverStreams || to.describes {
+	if to.serverStreams && !to.follows || to.describes {
 		err = c.chargeQuota()
 	}
 	err = cmp.Or(err, c.reserve(requestOverhead))

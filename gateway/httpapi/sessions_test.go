@@ -56,7 +56,15 @@ func TestASessionMovesBetweenNodesWhileItsEventsStream(t *testing.T) {
 						clock.Sleep(2 * time.Second)
 					}
 				}
-				require.EqualValues(t, 2, next(t, events).GetSessionEvents().GetEvents()[0].GetToken())
+				var granted []uint64
+				for range 7*len(b.Names()) + 1 { // each repetition is answered again
+					if answer := next(t, events).GetAnswer(); answer != nil {
+						require.EqualValues(t, 1, answer.GetQueued().GetWaiter())
+					} else {
+						granted = append(granted, events.Msg().GetSessionEvents().GetEvents()[0].GetToken())
+					}
+				}
+				require.Equal(t, []uint64{2}, granted)
 				u.want("200", "Lease/Acquire", `{"path":"/y"}`)
 				for len(next(t, watch).GetEvents().GetEvents()) == 0 {
 					require.NotNil(t, watch.Msg().GetEvents().GetThrough())
@@ -69,6 +77,44 @@ func TestASessionMovesBetweenNodesWhileItsEventsStream(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFollowHasAnswersAndKeepalives(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		u, _, header := b.user("a", b.Followers()[0]).open()
+		follow := func(ms uint32) *connect.ServerStreamForClient[lockstepv1.FollowResponse] {
+			request := &lockstepv1.FollowRequest{KeepaliveMs: ms}
+			return streamOf[lockstepv1.FollowResponse](u, "SessionService/Follow", request, connect.WithProtoJSON())
+		}
+		hasty := follow(249)
+		defer hasty.Close()
+		require.False(t, hasty.Receive())
+		require.Equal(t, connect.CodeInvalidArgument, connect.CodeOf(hasty.Err()))
+
+		u.want("200", "Lock/Acquire", exclusive, header(1))
+		stream := follow(500)
+		defer stream.Close()
+		require.Len(t, next(t, stream).GetSessionState().GetAnswers(), 1)
+		u.want("200", "Lock/Acquire", exclusive, header(1)) // the state has this answer
+		u.want("200", "Lock/Release", `{%s,"owner":1,"path":"/x","token":1}`, header(2))
+		require.EqualValues(t, 2, next(t, stream).GetAnswer().GetSequence())
+		began := clock.Now()
+		require.Nil(t, next(t, stream).GetBody())
+		require.InDelta(t, 500, clock.Since(began).Milliseconds(), 50)
+	})
+}
+
+func TestABusyPrincipalCanFollowItsSession(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow(`{"principal":"a","requests":1}`)
+		u, _, _ := b.user("a", b.Leader()).open()
+		u.want("503 busy", "Cluster/GetStatus", "{}")
+		for _, admitted := range []bool{true, false} {
+			stream := streamOf[lockstepv1.FollowResponse](u, "SessionService/Follow", &lockstepv1.FollowRequest{}, connect.WithProtoJSON())
+			defer stream.Close()
+			require.Equal(t, admitted, stream.Receive(), stream.Err())
+		}
+	})
 }
 
 func TestEachRequestOfASessionShowsItsSecret(t *testing.T) {

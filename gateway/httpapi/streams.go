@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -31,6 +32,7 @@ func (c *call) stream(ctx context.Context, request proto.Message, send sender) (
 			}
 		}
 	}()
+	c.out.Header().Set("X-Accel-Buffering", "no") // or nginx holds the messages back
 	switch m := request.(type) {
 	case *lockstepv1.StartWatch:
 		m.Watch = max(m.GetWatch(), 1) // the stream carries only one watch, so its ID is optional
@@ -39,7 +41,7 @@ func (c *call) stream(ctx context.Context, request proto.Message, send sender) (
 		if err := c.parseSessions(m); err != nil {
 			return err
 		}
-		return follow(ctx, dedicated, c.sessions[0], send)
+		return c.follow(ctx, dedicated, time.Duration(m.GetKeepaliveMs())*time.Millisecond, send)
 	case *lockstepv1.BackupRequest:
 		if _, err := dedicated.Backup(send, func() { c.out.setDeadline(c.conn.clock.Now()) }); err != nil {
 			return err
@@ -59,34 +61,4 @@ func (send sender) Write(p []byte) (n int, err error) {
 		n += len(part)
 	}
 	return n, nil
-}
-
-// follow sends the state of a session and the events after it, until the session is gone or taken over.
-func follow(ctx context.Context, dedicated *serve.Caller, s session, send sender) error {
-	if _, err := handle(ctx, dedicated, s.binding(false /* withoutEvents */)); err != nil {
-		return err
-	}
-	answer, err := handle(ctx, dedicated, frameOf(&lockstepv1.GetSession{Session: s.id}))
-	if err != nil {
-		return err
-	}
-	state := answer.GetSessionState()
-	err = send(&lockstepv1.FollowResponse{Body: &lockstepv1.FollowResponse_SessionState{SessionState: state}})
-	for over := false; err == nil && !over; {
-		var next *lockstepv1.SessionEvents
-		next, err = dedicated.Next(ctx)
-		if err != nil {
-			return err
-		}
-		if next.GetInterrupted() {
-			return errors.New("another stream is following the session")
-		}
-		over = slices.ContainsFunc(next.GetEvents(), func(ev *lockstepv1.Event) bool {
-			return ev.GetKind() == lockstepv1.EventKind_EVENT_KIND_SESSION_GONE || ev.GetKind() == lockstepv1.EventKind_EVENT_KIND_SESSION_TAKEN_OVER
-		})
-		if next.GetEvents()[0].GetPosition().GetIndex() > state.GetPosition().GetIndex() { // all these events come from one log entry
-			err = send(&lockstepv1.FollowResponse{Body: &lockstepv1.FollowResponse_SessionEvents{SessionEvents: next}})
-		}
-	}
-	return err
 }

@@ -145,12 +145,13 @@ func (c *Caller) awaitTurn(ctx context.Context, bytes int) error {
 	return errShed
 }
 
-// Next waits for the next events of a session that this caller was the last to open, bind or take over. Events arrive in log
-// order, and those before an answer's position are available when Handle returns it. Only one goroutine at a time may call Next.
+// Next waits for the next events of a session that this caller was the last to open, bind or take over, or for the answer
+// to a request that another caller sent for it. They arrive in log order, and those before an answer's position are available
+// when Handle returns it. Only one goroutine at a time may call Next.
 //
 // The error is the cause of ctx, or wraps ErrEnded. Events may then be lost, and a new Caller must read the state with
 // GetSession. The same applies after events marked Interrupted, which means that another caller has bound the session.
-func (c *Caller) Next(ctx context.Context) (*lockstepv1.SessionEvents, error) {
+func (c *Caller) Next(ctx context.Context) (*lockstepv1.NodeFrame, error) {
 	for {
 		if events := c.inbox.take(); events != nil {
 			return events, nil

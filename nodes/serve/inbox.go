@@ -35,7 +35,7 @@ type inbox struct {
 	mu      sync.Mutex
 	last    uint64
 	waiting map[uint64]*pendingCall
-	events  []*lockstepv1.SessionEvents
+	events  []*lockstepv1.NodeFrame
 	bytes   int
 }
 
@@ -103,15 +103,15 @@ func (in *inbox) TryEnqueueMessage(frame proto.Message) error {
 		a.answer = f
 		a.answered <- struct{}{}
 	}
-	events := f.GetSessionEvents()
-	if events == nil || in.dropEvents {
+	inSequence := f.GetSessionEvents() != nil || f.GetSession() != 0
+	if f.GetId() != 0 || !inSequence || in.dropEvents {
 		return nil
 	}
 	if in.bytes >= maxUnsentBytes {
 		return transport.ErrFull
 	}
-	in.events = append(in.events, events)
-	in.grow(proto.Size(events))
+	in.events = append(in.events, f)
+	in.grow(proto.Size(f))
 	select {
 	case in.arrived <- struct{}{}:
 	default:
@@ -129,7 +129,7 @@ func (in *inbox) TryEnqueue(payload []byte) error {
 }
 
 // take returns the oldest events, or nil.
-func (in *inbox) take() *lockstepv1.SessionEvents {
+func (in *inbox) take() *lockstepv1.NodeFrame {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if len(in.events) == 0 || in.Err() != nil {

@@ -113,7 +113,9 @@ func (q *request) checkQuota() *lockstepv1.Problem {
 		if c, parsed := q.command.(*engine.ChangeKeys); parsed && c.Changes() && !c.Puts() {
 			minTokens = 1 - float64(quota)
 		}
-	case ordinary, large, bySession, search:
+	case bySession:
+		minTokens = 1 - float64(quota)
+	case ordinary, large, search:
 	}
 	weight = max(weight, 1+q.length/bytesPerRequest) // includes fields that the command discards
 	wait := q.server.limiter.take(bucket, quota, weight, minTokens, q.server.clocks.Mono.Now())

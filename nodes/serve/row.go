@@ -75,7 +75,7 @@ const (
 type cost uint8
 
 const (
-	// ordinary counts as one request, or as its command's weight. So do large, bySession and search.
+	// ordinary counts as one request, or as its command's weight. So do large and search.
 	ordinary cost = iota + 1
 	// releasing counts as one request. It may overdraw the quota by one second's worth, because others may be waiting for the release.
 	releasing
@@ -88,7 +88,8 @@ const (
 	heartbeatQuota
 	// large waits for a slot for large replies, and is charged the time that its answer takes.
 	large
-	// bySession is large if its session has many grants and waiters.
+	// bySession is large if its session has many grants and waiters. It may overdraw like releasing: after a change of leader, a
+	// client keeps its locks only if it gets their state.
 	bySession
 	// search is charged the time that its answer takes, once for each node.
 	search

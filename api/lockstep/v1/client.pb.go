@@ -9739,8 +9739,10 @@ func (*BackupFrame_Done) isBackupFrame_Body() {}
 func (*BackupFrame_Problem) isBackupFrame_Body() {}
 
 type FollowRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	// If not 0: the node sends an empty response after this many milliseconds without another one. At least 250.
+	KeepaliveMs   uint32 `protobuf:"varint,2,opt,name=keepalive_ms,json=keepaliveMs,proto3" json:"keepalive_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9782,12 +9784,20 @@ func (x *FollowRequest) GetSession() uint64 {
 	return 0
 }
 
+func (x *FollowRequest) GetKeepaliveMs() uint32 {
+	if x != nil {
+		return x.KeepaliveMs
+	}
+	return 0
+}
+
 type FollowResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Body:
 	//
 	//	*FollowResponse_SessionState
 	//	*FollowResponse_SessionEvents
+	//	*FollowResponse_Answer
 	Body          isFollowResponse_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9848,6 +9858,15 @@ func (x *FollowResponse) GetSessionEvents() *SessionEvents {
 	return nil
 }
 
+func (x *FollowResponse) GetAnswer() *NodeFrame {
+	if x != nil {
+		if x, ok := x.Body.(*FollowResponse_Answer); ok {
+			return x.Answer
+		}
+	}
+	return nil
+}
+
 type isFollowResponse_Body interface {
 	isFollowResponse_Body()
 }
@@ -9860,9 +9879,16 @@ type FollowResponse_SessionEvents struct {
 	SessionEvents *SessionEvents `protobuf:"bytes,18,opt,name=session_events,json=sessionEvents,proto3,oneof"`
 }
 
+type FollowResponse_Answer struct {
+	// The answer to a request of the session, with its sequence number, at its place among the events.
+	Answer *NodeFrame `protobuf:"bytes,19,opt,name=answer,proto3,oneof"`
+}
+
 func (*FollowResponse_SessionState) isFollowResponse_Body() {}
 
 func (*FollowResponse_SessionEvents) isFollowResponse_Body() {}
+
+func (*FollowResponse_Answer) isFollowResponse_Body() {}
 
 type OpenSessionResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -12134,12 +12160,14 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04data\x18\x01 \x01(\fH\x00R\x04data\x12\x14\n" +
 	"\x04done\x18\x02 \x01(\bH\x00R\x04done\x120\n" +
 	"\aproblem\x18\x03 \x01(\v2\x14.lockstep.v1.ProblemH\x00R\aproblemB\x06\n" +
-	"\x04body\")\n" +
+	"\x04body\"L\n" +
 	"\rFollowRequest\x12\x18\n" +
-	"\asession\x18\x01 \x01(\x04R\asession\"\x9f\x01\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12!\n" +
+	"\fkeepalive_ms\x18\x02 \x01(\rR\vkeepaliveMs\"\xd1\x01\n" +
 	"\x0eFollowResponse\x12@\n" +
 	"\rsession_state\x18\f \x01(\v2\x19.lockstep.v1.SessionStateH\x00R\fsessionState\x12C\n" +
-	"\x0esession_events\x18\x12 \x01(\v2\x1a.lockstep.v1.SessionEventsH\x00R\rsessionEventsB\x06\n" +
+	"\x0esession_events\x18\x12 \x01(\v2\x1a.lockstep.v1.SessionEventsH\x00R\rsessionEvents\x120\n" +
+	"\x06answer\x18\x13 \x01(\v2\x16.lockstep.v1.NodeFrameH\x00R\x06answerB\x06\n" +
 	"\x04body\"X\n" +
 	"\x13OpenSessionResponse\x12A\n" +
 	"\x0esession_opened\x18\x04 \x01(\v2\x1a.lockstep.v1.SessionOpenedR\rsessionOpened\"U\n" +
@@ -12647,112 +12675,113 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	148, // 205: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
 	51,  // 206: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
 	66,  // 207: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	16,  // 208: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	18,  // 209: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	20,  // 210: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	23,  // 211: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
-	23,  // 212: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	57,  // 213: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	23,  // 214: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
-	51,  // 215: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	73,  // 216: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	25,  // 217: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 218: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	25,  // 219: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 220: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	25,  // 221: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 222: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	49,  // 223: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	54,  // 224: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	43,  // 225: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	45,  // 226: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	23,  // 227: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	23,  // 228: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	78,  // 229: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	71,  // 230: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	75,  // 231: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	89,  // 232: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	80,  // 233: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	82,  // 234: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	102, // 235: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	106, // 236: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	98,  // 237: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	98,  // 238: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	86,  // 239: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	23,  // 240: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	15,  // 241: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	17,  // 242: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	19,  // 243: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
-	21,  // 244: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
-	22,  // 245: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	55,  // 246: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	47,  // 247: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
-	50,  // 248: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	72,  // 249: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	113, // 250: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	24,  // 251: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	29,  // 252: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	30,  // 253: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	27,  // 254: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	48,  // 255: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	53,  // 256: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	42,  // 257: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	44,  // 258: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	46,  // 259: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	76,  // 260: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	77,  // 261: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	70,  // 262: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	74,  // 263: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	88,  // 264: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	79,  // 265: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	81,  // 266: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	100, // 267: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	60,  // 268: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
-	105, // 269: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	96,  // 270: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	97,  // 271: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	85,  // 272: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	95,  // 273: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	111, // 274: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	115, // 275: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	116, // 276: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	117, // 277: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
-	118, // 278: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
-	119, // 279: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	120, // 280: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	121, // 281: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
-	122, // 282: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	123, // 283: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	114, // 284: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	124, // 285: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	125, // 286: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	126, // 287: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	127, // 288: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	128, // 289: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	129, // 290: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	130, // 291: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	131, // 292: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	132, // 293: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	133, // 294: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	134, // 295: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	135, // 296: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	136, // 297: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	137, // 298: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	138, // 299: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	139, // 300: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	140, // 301: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	62,  // 302: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	141, // 303: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	142, // 304: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	143, // 305: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	144, // 306: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	145, // 307: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	112, // 308: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	275, // [275:309] is the sub-list for method output_type
-	241, // [241:275] is the sub-list for method input_type
-	241, // [241:241] is the sub-list for extension type_name
-	241, // [241:241] is the sub-list for extension extendee
-	0,   // [0:241] is the sub-list for field type_name
+	13,  // 208: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
+	16,  // 209: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	18,  // 210: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	20,  // 211: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	23,  // 212: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
+	23,  // 213: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	57,  // 214: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	23,  // 215: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
+	51,  // 216: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	73,  // 217: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	25,  // 218: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 219: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	25,  // 220: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 221: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	25,  // 222: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 223: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	49,  // 224: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	54,  // 225: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	43,  // 226: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	45,  // 227: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	23,  // 228: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	23,  // 229: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	78,  // 230: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	71,  // 231: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	75,  // 232: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	89,  // 233: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	80,  // 234: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	82,  // 235: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	102, // 236: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	106, // 237: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	98,  // 238: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	98,  // 239: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	86,  // 240: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	23,  // 241: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	15,  // 242: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	17,  // 243: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	19,  // 244: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
+	21,  // 245: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
+	22,  // 246: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	55,  // 247: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	47,  // 248: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
+	50,  // 249: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	72,  // 250: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	113, // 251: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	24,  // 252: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	29,  // 253: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	30,  // 254: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	27,  // 255: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	48,  // 256: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	53,  // 257: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	42,  // 258: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	44,  // 259: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	46,  // 260: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	76,  // 261: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	77,  // 262: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	70,  // 263: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	74,  // 264: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	88,  // 265: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	79,  // 266: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	81,  // 267: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	100, // 268: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	60,  // 269: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
+	105, // 270: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	96,  // 271: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	97,  // 272: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	85,  // 273: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	95,  // 274: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	111, // 275: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	115, // 276: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	116, // 277: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	117, // 278: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
+	118, // 279: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
+	119, // 280: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	120, // 281: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	121, // 282: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
+	122, // 283: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	123, // 284: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	114, // 285: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	124, // 286: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	125, // 287: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	126, // 288: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	127, // 289: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	128, // 290: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	129, // 291: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	130, // 292: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	131, // 293: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	132, // 294: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	133, // 295: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	134, // 296: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	135, // 297: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	136, // 298: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	137, // 299: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	138, // 300: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	139, // 301: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	140, // 302: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	62,  // 303: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	141, // 304: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	142, // 305: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	143, // 306: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	144, // 307: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	145, // 308: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	112, // 309: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	276, // [276:310] is the sub-list for method output_type
+	242, // [242:276] is the sub-list for method input_type
+	242, // [242:242] is the sub-list for extension type_name
+	242, // [242:242] is the sub-list for extension extendee
+	0,   // [0:242] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -12855,6 +12884,7 @@ func file_lockstep_v1_client_proto_init() {
 	file_lockstep_v1_client_proto_msgTypes[107].OneofWrappers = []any{
 		(*FollowResponse_SessionState)(nil),
 		(*FollowResponse_SessionEvents)(nil),
+		(*FollowResponse_Answer)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[117].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),

@@ -1,0 +1,76 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/serve"
+)
+
+// minKeepalive bounds the work for an idle stream.
+const minKeepalive = 250 * time.Millisecond
+
+// follow sends the state of a session and the answers and events after it, until the session is gone or taken over.
+func (c *call) follow(ctx context.Context, dedicated *serve.Caller, keepalive time.Duration, send sender) error {
+	s := c.sessions[0]
+	if keepalive != 0 && keepalive < minKeepalive {
+		return invalid("keepaliveMs is %d: want 0, or at least %d", keepalive.Milliseconds(), minKeepalive.Milliseconds())
+	}
+	if _, err := handle(ctx, dedicated, s.binding(false /* withoutEvents */)); err != nil {
+		return err
+	}
+	answer, err := handle(ctx, dedicated, frameOf(&lockstepv1.GetSession{Session: s.id}))
+	if err != nil {
+		return err
+	}
+	c.counted = true
+	state := answer.GetSessionState()
+	err = send(&lockstepv1.FollowResponse{Body: &lockstepv1.FollowResponse_SessionState{SessionState: state}})
+	for over := false; err == nil && !over; {
+		var next *lockstepv1.NodeFrame
+		next, err = nextWithin(ctx, dedicated, keepalive)
+		events := next.GetSessionEvents()
+		switch {
+		case errors.Is(err, errIdle):
+			err = send(new(lockstepv1.FollowResponse))
+		case err != nil:
+			return err
+		case events.GetInterrupted():
+			return errors.New("another stream is following the session")
+		case indexOf(next) <= state.GetPosition().GetIndex(): // the state includes it
+		case events != nil:
+			err = send(&lockstepv1.FollowResponse{Body: &lockstepv1.FollowResponse_SessionEvents{SessionEvents: events}})
+		default:
+			err = send(&lockstepv1.FollowResponse{Body: &lockstepv1.FollowResponse_Answer{Answer: next}})
+		}
+		over = slices.ContainsFunc(events.GetEvents(), func(ev *lockstepv1.Event) bool {
+			return ev.GetKind() == lockstepv1.EventKind_EVENT_KIND_SESSION_GONE || ev.GetKind() == lockstepv1.EventKind_EVENT_KIND_SESSION_TAKEN_OVER
+		})
+	}
+	return err
+}
+
+var errIdle = errors.New("the session has no news")
+
+// nextWithin is Caller.Next, but returns errIdle after limit, unless that is 0.
+func nextWithin(ctx context.Context, from *serve.Caller, limit time.Duration) (*lockstepv1.NodeFrame, error) {
+	if limit == 0 {
+		return from.Next(ctx)
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, errIdle)
+	defer cancel()
+	return from.Next(ctx)
+}
+
+// indexOf returns the log entry that a frame of a session's sequence comes from.
+func indexOf(f *lockstepv1.NodeFrame) uint64 {
+	if events := f.GetSessionEvents(); events != nil {
+		return events.GetEvents()[0].GetPosition().GetIndex()
+	}
+	m := f.ProtoReflect()
+	body := m.Get(m.WhichOneof(m.Descriptor().Oneofs().ByName("body"))).Message().Interface()
+	return body.(interface{ GetPosition() *lockstepv1.Position }).GetPosition().GetIndex() // every answer of the engine has one
+}
