@@ -21,6 +21,9 @@ import (
 
 // Client keeps the connections to one cluster. It is safe for concurrent use.
 type Client struct {
+	// reporting is set while a long wait is reported.
+	reporting atomic.Bool
+
 	cfg   Config
 	deps  Deps
 	rng   *rng
@@ -337,6 +340,9 @@ func (c *Client) candidates(avoid string) []string {
 	if leader != "" {
 		addresses = slices.Insert(addresses, 0, leader)
 	}
+	if c.cfg.OnlyEndpoints {
+		addresses = slices.DeleteFunc(addresses, func(a string) bool { return !slices.Contains(endpoints, a) })
+	}
 	if c.cfg.PreferEndpoints {
 		slices.SortStableFunc(addresses, func(a, b string) int { return preference(endpoints, a) - preference(endpoints, b) })
 	}
@@ -344,6 +350,11 @@ func (c *Client) candidates(avoid string) []string {
 		return others
 	}
 	return addresses
+}
+
+// mayDial reports whether the client may use an address that a node has named.
+func (c *Client) mayDial(address string) bool {
+	return address != "" && (!c.cfg.OnlyEndpoints || slices.Contains(c.known(), address))
 }
 
 // prefetchLocked lets the network look up all names that the client may need after a failure.

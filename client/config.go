@@ -21,6 +21,8 @@ type Config struct {
 	// PreferEndpoints in programs that only watch, or that read with ReadStale: a node without a vote
 	// can serve them, close to the program and without work for the leader.
 	PreferEndpoints bool
+	// OnlyEndpoints makes the client dial no other addresses than Endpoints, which may be those of proxies.
+	OnlyEndpoints bool
 	// Cluster is the expected name of the cluster. If empty, the client accepts the cluster that
 	// answers first.
 	Cluster string
@@ -48,6 +50,8 @@ type Config struct {
 	// must take much less time than a new session is valid. Otherwise every failure of a leader
 	// costs its clients their locks.
 	SilenceTimeout time.Duration
+	// LongWait is the time after which a request for a lock logs who holds it. Unless it is positive, none does.
+	LongWait time.Duration
 	// BackoffMin and BackoffMax bound the pauses between attempts. The n-th pause is drawn
 	// uniformly from 0 to BackoffMin * 2^n, capped at BackoffMax.
 	BackoffMin time.Duration

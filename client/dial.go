@@ -113,7 +113,7 @@ func (g searchGoal) answeredLocked(n *conn) bool {
 // followLeader looks for a connection to the leader unless n already has one, or the client prefers its
 // endpoints.
 func (l *link) followLeader(n *conn, leader *lockstepv1.Member) {
-	if leader.GetAddress() == "" || leader.GetNode() == n.node() || l.client.cfg.PreferEndpoints {
+	if !l.client.mayDial(leader.GetAddress()) || leader.GetNode() == n.node() || l.client.cfg.PreferEndpoints {
 		return
 	}
 	l.seek(n, searchGoal{leader: leader.GetAddress()})
@@ -121,7 +121,7 @@ func (l *link) followLeader(n *conn, leader *lockstepv1.Member) {
 
 // handleProblem handles a problem that the node on n has reported.
 func (l *link) handleProblem(n *conn, p *lockstepv1.Problem) {
-	if leader := p.GetLeader(); leader.GetAddress() != "" && leader.GetNode() != n.node() {
+	if leader := p.GetLeader(); l.client.mayDial(leader.GetAddress()) && leader.GetNode() != n.node() {
 		l.client.noteLeader(leader)
 		l.mu.Lock()
 		missed := l.missed

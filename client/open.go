@@ -10,6 +10,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"lockstep/internal/locate"
 	"lockstep/transport"
@@ -83,6 +84,10 @@ func (o *openOptions) config(found *locate.Found) Config {
 	cfg := DefaultConfig(found.Endpoints...)
 	cfg.Cluster, cfg.Agent, cfg.Connections = found.Cluster.Value, cmp.Or(o.agent, self()), o.connections
 	cfg.PreferEndpoints, cfg.InBackground = o.preferEndpoints, o.inBackground
+	cfg.OnlyEndpoints = found.OnlyEndpoints.Value == "true"
+	if o.logger != nil {
+		cfg.LongWait = 10 * time.Second
+	}
 	if o.requestTimeoutSet {
 		cfg.RequestTimeout = o.requestTimeout
 	}

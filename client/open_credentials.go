@@ -53,8 +53,10 @@ func newCredentials(given *locate.PEM, found *locate.Found, clocks clocks.Clocks
 		return nil, unusable(err, "")
 	}
 	keeper, err := renewal.New(first, renewal.Deps{
-		Read:   read,
-		Load:   func(f renewal.Files) (*certs.Credentials, error) { return load(f, names, clocks.Wall) },
+		Read: read,
+		Load: func(f renewal.Files) (*certs.Credentials, error) {
+			return load(f, names, found.ServerName.Value, clocks.Wall)
+		},
 		Clock:  clocks.Mono,
 		Logger: logger,
 	})
@@ -66,19 +68,23 @@ func newCredentials(given *locate.PEM, found *locate.Found, clocks clocks.Clocks
 
 // absolute makes a file's name independent of later changes of the working directory.
 func absolute(name string) string {
-	if full, err := filepath.Abs(name); err == nil {
+	if full, err := filepath.Abs(name); err == nil && name != locate.AsText {
 		return full
 	}
 	return name
 }
 
-func load(f renewal.Files, names certs.Pair, wall func() time.Time) (*certs.Credentials, error) {
+func load(f renewal.Files, names certs.Pair, serverName string, wall func() time.Time) (*certs.Credentials, error) {
 	names.Cert, names.Key = f.Cert, f.Key
 	own, err := certs.Load(f.CA, names, wall)
-	if err == nil && own.Node != "" {
+	if err != nil {
+		return nil, err
+	}
+	if own.Node != "" {
 		return nil, fmt.Errorf("%w: it belongs to node %s; use a client certificate", certs.ErrKind, own.Node)
 	}
-	return own, err
+	own.ServerName = serverName
+	return own, nil
 }
 
 // current returns the credentials for a new connection.

@@ -31,6 +31,7 @@ func (o *openOptions) request() locate.Request {
 	return locate.Request{
 		Endpoints: o.endpoints, CA: o.ca, Cert: o.cert, Key: o.key, HasCertificates: o.pem != nil,
 		DataDir: o.dataDir, Cluster: o.cluster, ConfigFile: o.configFile, Transport: o.transport,
+		ServerName: o.serverName, OnlyEndpoints: o.onlyEndpoints,
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 const (
 	// EnvEndpoints, LOCKSTEP_ENDPOINTS, has the addresses of nodes, separated by commas.
 	EnvEndpoints = locate.EnvEndpoints
-	// EnvCA, EnvCert and EnvKey, LOCKSTEP_CA and so on, name PEM files; see WithTLSFiles.
+	// EnvCA, EnvCert and EnvKey, LOCKSTEP_CA and so on, name PEM files or have their text; see WithTLSFiles.
 	EnvCA   = locate.EnvCA
 	EnvCert = locate.EnvCert
 	EnvKey  = locate.EnvKey
@@ -25,6 +25,10 @@ const (
 	EnvConfig = locate.EnvConfig
 	// EnvTransport, LOCKSTEP_TRANSPORT, is auto, quic or tcp; see WithTransport.
 	EnvTransport = locate.EnvTransport
+	// EnvServerName, LOCKSTEP_SERVER_NAME, is a DNS name; see WithServerName.
+	EnvServerName = locate.EnvServerName
+	// EnvOnlyEndpoints, LOCKSTEP_ONLY_ENDPOINTS, is true or false; see WithOnlyEndpoints.
+	EnvOnlyEndpoints = locate.EnvOnlyEndpoints
 )
 
 // DefaultDataDir is the default data directory of `lockstepd dev`.
@@ -36,6 +40,8 @@ type Option func(*openOptions)
 type openOptions struct {
 	endpoints         []string
 	preferEndpoints   bool
+	onlyEndpoints     bool
+	serverName        string
 	pem               *locate.PEM
 	ca, cert, key     string
 	dataDir           string
@@ -59,6 +65,14 @@ func WithEndpoints(addresses ...string) Option {
 // answers. It is meant for programs that only watch, or that read with ReadStale. Replicas, which have no
 // vote, can serve them. Without this option, the client prefers the leader.
 func WithPreferredEndpoints() Option { return func(o *openOptions) { o.preferEndpoints = true } }
+
+// WithOnlyEndpoints makes the client connect to its endpoints alone, and never to the addresses that nodes tell it. Use it behind a
+// load balancer, an ingress or a tunnel.
+func WithOnlyEndpoints() Option { return func(o *openOptions) { o.onlyEndpoints = true } }
+
+// WithServerName sets the name that the client asks for in TLS (SNI), for an ingress that routes by it. The ingress must pass TLS
+// through: the client accepts only the certificates of nodes.
+func WithServerName(name string) Option { return func(o *openOptions) { o.serverName = name } }
 
 // WithTLS sets the CA certificate of the cluster, and the certificate and key of this client,
 // all PEM encoded.
@@ -107,5 +121,5 @@ func WithRequestTimeout(d time.Duration) Option {
 	return func(o *openOptions) { o.requestTimeout, o.requestTimeoutSet = d, true }
 }
 
-// WithLogger sets the logger. By default the client logs nothing.
+// WithLogger sets the logger, which also hears who holds a lock after a wait of 10 seconds. By default the client logs nothing.
 func WithLogger(l *slog.Logger) Option { return func(o *openOptions) { o.logger = l } }

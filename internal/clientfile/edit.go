@@ -102,6 +102,12 @@ func (e *Edit) Put(c *Cluster, replace bool) error {
 	if c.Transport != "" {
 		set(cluster, keyTransport, text(c.Transport))
 	}
+	if c.ServerName != "" {
+		set(cluster, keyServerName, text(c.ServerName))
+	}
+	if c.OnlyEndpoints != "" {
+		set(cluster, keyOnlyEndpoints, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!bool", Value: c.OnlyEndpoints})
+	}
 	return nil
 }
 

@@ -17,13 +17,15 @@ import (
 
 // Names of the options.
 const (
-	keyDefault   = "default"
-	keyClusters  = "clusters"
-	keyEndpoints = "endpoints"
-	keyCA        = "ca"
-	keyCert      = "cert"
-	keyKey       = "key"
-	keyTransport = "transport"
+	keyDefault       = "default"
+	keyClusters      = "clusters"
+	keyEndpoints     = "endpoints"
+	keyCA            = "ca"
+	keyCert          = "cert"
+	keyKey           = "key"
+	keyTransport     = "transport"
+	keyServerName    = "server-name"
+	keyOnlyEndpoints = "only-endpoints"
 )
 
 // Cluster says how to reach one cluster.
@@ -36,6 +38,8 @@ type Cluster struct {
 	CA, Cert, Key string
 	// Transport is auto, quic or tcp, or empty.
 	Transport string
+	// ServerName is the name that the client asks for in TLS, or empty. OnlyEndpoints is true, false or empty.
+	ServerName, OnlyEndpoints string
 	// At is where the cluster is defined, and Lines has the line of each of its options.
 	At    Origin
 	Lines map[string]int
@@ -122,7 +126,7 @@ func (r *reader) cluster(key string, name, value *yaml.Node) {
 	c := &Cluster{Name: name.Value, At: Origin{r.name, name.Line}, Lines: map[string]int{}}
 	required := []string{keyEndpoints, keyCA, keyCert, keyKey}
 	before := len(r.problems)
-	r.options(key+".", value, append(required, keyTransport), func(key string, name, value *yaml.Node) {
+	r.options(key+".", value, append(required, keyTransport, keyServerName, keyOnlyEndpoints), func(key string, name, value *yaml.Node) {
 		c.Lines[name.Value] = name.Line
 		switch name.Value {
 		case keyEndpoints:
@@ -133,6 +137,10 @@ func (r *reader) cluster(key string, name, value *yaml.Node) {
 			c.Cert = r.path(key, value)
 		case keyKey:
 			c.Key = r.path(key, value)
+		case keyServerName:
+			c.ServerName = r.text(key, value)
+		case keyOnlyEndpoints:
+			c.OnlyEndpoints = r.text(key, value)
 		case keyTransport:
 			c.Transport = r.text(key, value)
 			if err := transport.Name(c.Transport).Validate(); err != nil {
@@ -169,6 +177,9 @@ func (r *reader) endpoints(key string, value *yaml.Node) []string {
 
 // CheckAddress refuses the address of a node if it is not host:port.
 func CheckAddress(address string) error {
+	if strings.Contains(address, "@") { // it may have a password
+		return errors.New("an address has credentials: use host:port, such as 10.0.0.1:7411")
+	}
 	_, port, err := net.SplitHostPort(address)
 	if number, addError := strconv.ParseUint(port, 10, 16); err != nil || addError != nil || number == 0 {
 		return fmt.Errorf("%q is not an address: use host:port, such as 10.0.0.1:7411", address)
@@ -179,6 +190,10 @@ func CheckAddress(address string) error {
 // path returns a path relative to the folder of the file.
 func (r *reader) path(key string, value *yaml.Node) string {
 	path := r.text(key, value)
+	if strings.Contains(path, "-----BEGIN") {
+		r.addError(value, key, "write the name of a file, not its content")
+		return ""
+	}
 	if path == "" || filepath.IsAbs(path) {
 		return path
 	}

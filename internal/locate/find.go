@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -81,8 +82,14 @@ func newFinder(r Request, system string) *finder {
 	if r.Cluster != "" {
 		f.found.Cluster = Value{r.Cluster, Option}
 	}
-	f.transport(r.Transport, Option)
-	f.transport(os.Getenv(EnvTransport), EnvTransport)
+	f.found.Transport.fill(r.Transport, Option)
+	f.found.Transport.fill(os.Getenv(EnvTransport), EnvTransport)
+	f.found.ServerName.fill(r.ServerName, Option)
+	f.found.ServerName.fill(os.Getenv(EnvServerName), EnvServerName)
+	if r.OnlyEndpoints {
+		f.found.OnlyEndpoints.fill("true", Option)
+	}
+	f.found.OnlyEndpoints.fill(os.Getenv(EnvOnlyEndpoints), EnvOnlyEndpoints)
 	return f
 }
 
@@ -96,7 +103,7 @@ func (f *finder) first(sources ...func() error) error {
 	return nil
 }
 
-// checked returns what was found, unless an address or the transport is wrong.
+// checked returns what was found, unless a value is wrong.
 func (f *finder) checked() (*Found, error) {
 	for _, address := range f.found.Endpoints {
 		if err := clientfile.CheckAddress(address); err != nil {
@@ -105,6 +112,15 @@ func (f *finder) checked() (*Found, error) {
 	}
 	if err := transport.Name(f.found.Transport.Value).Validate(); err != nil {
 		return nil, withOrigin(f.found.Transport.From, err)
+	}
+	if name := f.found.ServerName; name.Value != "" && !regexp.MustCompile(`^[\w-]+(\.[\w-]+)*$`).MatchString(name.Value) {
+		return nil, withOrigin(name.From, errors.New("the server name is not a DNS name: write it like locks.example.com"))
+	}
+	if only := f.found.OnlyEndpoints; !slices.Contains([]string{"", "true", "false"}, only.Value) {
+		return nil, withOrigin(only.From, errors.New("write true or false"))
+	}
+	if err := f.found.hideText(); err != nil {
+		return nil, err
 	}
 	return &f.found, nil
 }
@@ -224,10 +240,10 @@ func (f *finder) endpoints(endpoints []string, from string) {
 	}
 }
 
-// transport sets the transport unless an earlier source had one.
-func (f *finder) transport(name, from string) {
-	if f.found.Transport.Value == "" && name != "" {
-		f.found.Transport = Value{name, from}
+// fill sets v unless an earlier source had a value.
+func (v *Value) fill(value, from string) {
+	if v.Value == "" && value != "" {
+		*v = Value{value, from}
 	}
 }
 
@@ -250,8 +266,7 @@ func (f *finder) certificateFiles(ca, cert, key string) error {
 			if ca+cert+key != "" {
 				missing = []string{"--ca", "--cert", "--key"}[i] + " is missing, and " + missing
 			}
-			return fmt.Errorf("authority %q, certificate %q, key %q: specify all three files, or none: %s",
-				cmp.Or(ca, os.Getenv(EnvCA)), cmp.Or(cert, os.Getenv(EnvCert)), cmp.Or(key, os.Getenv(EnvKey)), missing)
+			return fmt.Errorf("specify all three files, or none: %s", missing) // a value may be the text of a key
 		}
 	}
 	f.certificates(values[0], values[1], values[2])
@@ -262,7 +277,9 @@ func (f *finder) certificateFiles(ca, cert, key string) error {
 // name.
 func (f *finder) cluster(c *clientfile.Cluster) {
 	f.note(c.At.String())
-	f.transport(c.Transport, c.Origin("transport").String())
+	f.found.Transport.fill(c.Transport, c.Origin("transport").String())
+	f.found.ServerName.fill(c.ServerName, c.Origin("server-name").String())
+	f.found.OnlyEndpoints.fill(c.OnlyEndpoints, c.Origin("only-endpoints").String())
 	f.endpoints(c.Endpoints, c.Origin("endpoints").String())
 	f.certificates(Value{c.CA, c.Origin("ca").String()}, Value{c.Cert, c.Origin("cert").String()}, Value{c.Key, c.Origin("key").String()})
 	if f.found.Cluster.Value == "" {

@@ -256,3 +256,25 @@ func TestTransport(t *testing.T) {
 	require.Contains(t, chosen(Request{}), `LOCKSTEP_TRANSPORT: unknown transport "udp"`)
 	require.Equal(t, "auto", chosen(Request{Transport: "auto"}))
 }
+
+func TestNoMessageContainsASecret(t *testing.T) {
+	secret := strings.Repeat("s3cr3t/+", 8)
+	text := "-----BEGIN PRIVATE KEY-----\n" + secret + "\n-----END PRIVATE KEY-----\n"
+	system := machine(t)
+	for _, r := range []Request{
+		{Key: text},
+		{CA: "ca", Cert: "cert", Key: secret},
+		{CA: "ca", Cert: "cert", Key: "key", Endpoints: []string{"https://a:" + secret + "@b"}},
+	} {
+		r.Endpoints = append(r.Endpoints, "a:1")
+		_, err := find(r, system)
+		require.Error(t, err)
+		require.NotContains(t, err.Error(), secret)
+	}
+	found, err := find(Request{Endpoints: []string{"a:1"}, CA: text, Cert: text, Key: strings.ReplaceAll(text, "\n", `\n`)}, system)
+	require.NoError(t, err)
+	require.Equal(t, AsText, found.Key.Value)
+	pem, err := found.Read()
+	require.NoError(t, err)
+	require.Equal(t, text, string(pem.Key))
+}

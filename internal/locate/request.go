@@ -4,14 +4,16 @@ import "strings"
 
 // Environment variables.
 const (
-	EnvEndpoints = "LOCKSTEP_ENDPOINTS"
-	EnvCA        = "LOCKSTEP_CA"
-	EnvCert      = "LOCKSTEP_CERT"
-	EnvKey       = "LOCKSTEP_KEY"
-	EnvData      = "LOCKSTEP_DATA"
-	EnvCluster   = "LOCKSTEP_CLUSTER"
-	EnvConfig    = "LOCKSTEP_CONFIG"
-	EnvTransport = "LOCKSTEP_TRANSPORT"
+	EnvEndpoints     = "LOCKSTEP_ENDPOINTS"
+	EnvCA            = "LOCKSTEP_CA"
+	EnvCert          = "LOCKSTEP_CERT"
+	EnvKey           = "LOCKSTEP_KEY"
+	EnvData          = "LOCKSTEP_DATA"
+	EnvCluster       = "LOCKSTEP_CLUSTER"
+	EnvConfig        = "LOCKSTEP_CONFIG"
+	EnvTransport     = "LOCKSTEP_TRANSPORT"
+	EnvServerName    = "LOCKSTEP_SERVER_NAME"
+	EnvOnlyEndpoints = "LOCKSTEP_ONLY_ENDPOINTS"
 )
 
 // DefaultDataDir is the default data directory of `lockstepd dev`.
@@ -20,7 +22,7 @@ const DefaultDataDir = "./data"
 // Request has the options of the caller. Find looks for those that are empty.
 type Request struct {
 	Endpoints []string
-	// CA, Cert and Key name PEM files.
+	// CA, Cert and Key name PEM files, or have their text.
 	CA, Cert, Key string
 	// HasCertificates is true if the caller needs no certificates.
 	HasCertificates bool
@@ -32,6 +34,9 @@ type Request struct {
 	ConfigFile string
 	// Transport is auto, quic or tcp.
 	Transport string
+	// ServerName is the name to ask for in TLS. With OnlyEndpoints, the client ignores the addresses that nodes tell it.
+	ServerName    string
+	OnlyEndpoints bool
 }
 
 // Option is the origin of a value that the caller gave.
@@ -53,10 +58,14 @@ type Found struct {
 	EndpointsFrom string
 	// DataDir is the data directory of `lockstepd dev` that had the endpoints, or empty.
 	DataDir string
-	// CA, Cert and Key name PEM files. They are empty if the caller has certificates.
+	// CA, Cert and Key name PEM files, or are AsText. They are empty if the caller has certificates.
 	CA, Cert, Key Value
 	// Transport is auto, quic or tcp. It is empty if nothing chooses one.
 	Transport Value
+	// ServerName is a DNS name, and OnlyEndpoints is true or false. Both may be empty.
+	ServerName, OnlyEndpoints Value
+	// text has the certificates that were given as text.
+	text PEM
 	// both is the place that had both endpoints and certificates, or empty.
 	both string
 }

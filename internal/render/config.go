@@ -23,8 +23,10 @@ type Connection struct {
 	// Cluster has an empty value if any cluster will do.
 	Cluster   locate.Value `json:"cluster"`
 	Endpoints Endpoints    `json:"endpoints"`
-	// Transport is left out if nothing chooses one.
-	Transport locate.Value `json:"transport,omitzero"`
+	// The next three are left out if nothing sets them.
+	ServerName    locate.Value `json:"server_name,omitzero"`
+	OnlyEndpoints locate.Value `json:"only_endpoints,omitzero"`
+	Transport     locate.Value `json:"transport,omitzero"`
 	// CA, Cert and Key name files.
 	CA          locate.Value `json:"ca"`
 	Cert        locate.Value `json:"cert"`
@@ -90,9 +92,14 @@ func (p *page) connection(c Connection) {
 	}
 	t.add("cluster", c.Cluster.Value, c.Cluster.From)
 	t.add("endpoints", strings.Join(c.Endpoints.Value, ","), c.Endpoints.From)
-	if c.Transport.Value != "" {
-		t.add("transport", c.Transport.Value, c.Transport.From)
+	addIfSet := func(name string, v locate.Value) {
+		if v.Value != "" {
+			t.add(name, v.Value, v.From)
+		}
 	}
+	addIfSet("transport", c.Transport)
+	addIfSet("server-name", c.ServerName)
+	addIfSet("only-endpoints", c.OnlyEndpoints)
 	t.add("ca", c.CA.Value, c.CA.From)
 	t.add("cert", c.Cert.Value, c.Cert.From)
 	t.add("key", c.Key.Value, c.Key.From)

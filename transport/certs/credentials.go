@@ -29,6 +29,9 @@ type Credentials struct {
 	Issued, NotAfter time.Time
 	// Issuer is the ID of the authority that issued the certificate.
 	Issuer string
+	// ServerName, if not empty, is the name that ClientTLS asks for, so that a proxy can route by it. The peer must still be a node.
+	// It must be set before the first use.
+	ServerName string
 }
 
 // AuthorityInfo describes a trusted authority.
@@ -154,7 +157,7 @@ func (c *Credentials) UnverifiedServerTLS(protocol string) *tls.Config {
 // trusted authorities. A handshake with any other peer fails with one of this package's errors.
 func (c *Credentials) ClientTLS(protocol string) *tls.Config {
 	cfg := c.base(protocol)
-	cfg.ServerName = NodeServerName
+	cfg.ServerName = cmp.Or(c.ServerName, NodeServerName)
 	// VerifyConnection does the verification, so that its errors are this package's errors. Without
 	// this setting, crypto/tls would do the same verification first.
 	cfg.InsecureSkipVerify = true

@@ -72,7 +72,7 @@ func configuration(conn *cli.Connector, now time.Time) (render.Config, error) {
 	config.Used = &render.Connection{
 		Cluster: flag(found.Cluster, "--cluster"), Endpoints: render.Endpoints{Value: found.Endpoints, From: endpoints.From},
 		CA: flag(found.CA, "--ca"), Cert: flag(found.Cert, "--cert"), Key: flag(found.Key, "--key"), Certificate: certificate,
-		Transport: flag(found.Transport, "--transport"),
+		Transport: flag(found.Transport, "--transport"), ServerName: found.ServerName, OnlyEndpoints: found.OnlyEndpoints,
 	}
 	return config, err
 }

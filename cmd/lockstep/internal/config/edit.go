@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -55,6 +56,9 @@ func addCluster(conn *cli.Connector, out cli.Output, name string, replace bool) 
 			return cli.Usagef("lockstep config add: --endpoints: %w", err)
 		}
 	}
+	if slices.Contains([]string{found.CA.Value, found.Cert.Value, found.Key.Value}, locate.AsText) {
+		return cli.Usagef("lockstep config add: the certificates are given as text: name their files with --ca, --cert and --key")
+	}
 	if _, err := cli.CheckCertificate(found, time.Now()); err != nil {
 		return err
 	}
@@ -68,7 +72,7 @@ func addCluster(conn *cli.Connector, out cli.Output, name string, replace bool) 
 	return editFile(conn, out, func(edit *clientfile.Edit) (done string, err error) {
 		err = edit.Put(&clientfile.Cluster{
 			Name: name, Endpoints: found.Endpoints, CA: found.CA.Value, Cert: found.Cert.Value, Key: found.Key.Value,
-			Transport: found.Transport.Value,
+			Transport: found.Transport.Value, ServerName: found.ServerName.Value, OnlyEndpoints: found.OnlyEndpoints.Value,
 		}, replace)
 		if errors.Is(err, clientfile.ErrExists) {
 			return "", cli.Usagef("lockstep config add: %w; to replace it: --replace", err)
