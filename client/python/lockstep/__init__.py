@@ -3,17 +3,24 @@
     with lockstep.lock("/orders/42") as grant:
         store.write(order, grant.token, grant.floor)
 
-`async with` works, too. The package finds the cluster as the command `lockstep` does.
+`async with` works, too. `lock` is the method of `client`, which finds the cluster as the command `lockstep` does.
 """
 
-from ._client import Client, Lock
+from ._client import Client
 from ._config import Config
-from ._errors import ConfigError, Denied, Error, Exhausted, LockLost, NotAcquired, Refused, Unavailable
-from ._grant import Fence, Grant
+from ._errors import Closed, ConfigError, Deadlock, Denied, Error, Exhausted, LockLost, NotAcquired, Refused, Unavailable, ValueChanged
+from ._grant import Grant, Lost
+from ._holding import Fence
+from ._lease import Lease
+from ._lock import Lock, current_grant
+from ._reads import Leader, LockState, Party, Value
+from ._watch import Event, Watch
 
 __all__ = [
-    "Client", "Config", "ConfigError", "Denied", "Error", "Exhausted", "Fence", "Grant", "Lock", "LockLost", "NotAcquired",
-    "Refused", "Unavailable", "lock",
+    "Client", "Closed", "Config", "ConfigError", "Deadlock", "Denied", "Error", "Event", "Exhausted", "Fence", "Grant", "Leader", "Lease",
+    "Lock", "LockLost", "LockState", "Lost", "NotAcquired", "Party", "Refused", "Unavailable", "Value", "ValueChanged", "Watch",
+    "client", "current_grant", "lock",
 ]
 
-lock = Client().lock
+client = Client()
+lock = client.lock

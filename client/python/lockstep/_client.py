@@ -1,30 +1,49 @@
-"""The entry points for threads and for asyncio."""
+"""The entry points."""
 
 from __future__ import annotations
 
-import asyncio
-import math
 import os
-import socket
+import signal
 import sys
-import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from typing import Any, TypeVar, Union
 
-from . import _background
+from . import _native, _reads
+from ._acquire import SessionClaim
+from ._call import Call
+from ._claim import Claim
 from ._config import Config, Finder
-from ._errors import LockLost
+from ._core import Core
+from ._errors import Closed, LockLost, Unavailable
 from ._grant import Grant
-from ._http import Json
-from ._lease import Lease, Terms
-from ._nodes import Nodes
+from ._lease import Adoption, Lease, LeaseRequest
+from ._lock import Lock
+from ._owners import Claims, current_actor
+from ._reads import Leader, LockState, Value
+from ._terms import DAY, Seconds, Terms, check_callback, check_flags, check_mode, check_paths, check_value, check_wait, seconds
+from ._watch import Event, Watch
+
+T = TypeVar("T")
+File = Union[str, bytes, "os.PathLike[str]"]
+OnLost = Callable[[LockLost], object]
+
+_MIN_TTL = 3
+_MIN_HOLD = 0.1
 
 
 class Client:
-    """Keeps connections to one cluster. Threads, event loops and forked processes may share it.
+    """Uses one cluster. Threads, event loops and forked processes may share it. Each process gets its own session and connections.
 
-    The options are those of the command `lockstep`. At its first use, the client looks for missing ones in variables and files.
-    A request raises Unavailable if no node serves it for `timeout` seconds.
+    At its first use, the client looks for missing options in variables and files, as the command `lockstep` does.
+
+    Args:
+        ca, cert, key: PEM files, or their text.
+        server_name: The name to ask for in TLS and HTTP. The certificate of the server must have it.
+        only_endpoints: Ignore the addresses that nodes tell, as behind a balancer or an ingress.
+        label: What listings show. The default names program, process and host.
+        ttl, hold: The defaults for `lock`.
+        timeout: A request raises Unavailable if no node serves it for so long.
     """
 
     def __init__(
@@ -32,18 +51,32 @@ class Client:
         *,
         endpoints: Sequence[str] = (),
         cluster: str = "",
-        ca: str | os.PathLike[str] = "",
-        cert: str | os.PathLike[str] = "",
-        key: str | os.PathLike[str] = "",
+        ca: File = "",
+        cert: File = "",
+        key: File = "",
         password: str = "",
-        data: str | os.PathLike[str] = "",
-        config: str | os.PathLike[str] = "",
-        timeout: float = 30,
+        server_name: str = "",
+        only_endpoints: bool = False,
+        data: File = "",
+        config: File = "",
+        label: str = "",
+        ttl: Seconds = 30,
+        hold: Seconds | None = None,
+        timeout: Seconds = 30,
     ) -> None:
-        self._asked = Config(endpoints, cluster, os.fspath(ca), os.fspath(cert), os.fspath(key), password)
-        self._data, self._file, self._timeout = os.fspath(data), os.fspath(config), timeout
+        # Maps each core to its successor. setdefault lets one thread win, without a mutex that a fork could leave locked.
+        self._successors: dict[Core | None, Core] = {}
+        self._core: Core | None = None
+        self._closed_in = 0
+        check_flags(only_endpoints=only_endpoints)
+        if not all(isinstance(text, str) for text in (cluster, password, server_name, label, *endpoints)):
+            raise TypeError("cluster, password, server_name, label and each endpoint must be a str")
+        ca, cert, key = map(os.fsdecode, (ca, cert, key))
+        self._asked = Config(endpoints, cluster, ca, cert, key, password, server_name, only_endpoints)
+        self._data, self._file, self._label = os.fsdecode(data), os.fsdecode(config), label
+        self._ttl, self._timeout = seconds("ttl", ttl, _MIN_TTL, DAY), seconds("timeout", timeout, 0.001, float("inf"))
+        self._hold = None if hold is None else seconds("hold", hold, _MIN_HOLD, 30 * DAY)
         self._config: Config | None = None
-        self._nodes: Nodes | None = None
 
     @property
     def config(self) -> Config:
@@ -55,132 +88,218 @@ class Client:
         self,
         path: str,
         *more: str,
-        ttl: float = 30,
-        wait: float | None = None,
-        margin: float | None = None,
+        wait: Seconds | None = None,
+        ttl: Seconds | None = None,
+        hold: Seconds | None = None,
+        margin: Seconds | None = None,
         shared: bool = False,
         permits: int = 1,
         of: int = 0,
-        value: str = "",
-        label: str = "",
-        on_lost: Callable[[LockLost], object] | None = None,
+        value: str | bytes = "",
+        reentrant: bool = False,
+        within: Grant | None = None,
+        detached: bool = False,
+        on_lost: OnLost | None = None,
     ) -> Lock:
-        """Returns a request for all of the locks or none, for `with` or `async with`. Times are in seconds.
+        """Returns a request for all of the locks or none. It sends nothing yet. Times are seconds or timedeltas.
 
         Args:
-            ttl: How long the locks outlast a crash of this process; at least 1.
             wait: How long to wait before NotAcquired. None waits forever, 0 not at all.
-            margin: How long before the end of the validity the program is told to stop. The default is ttl/6, the maximum ttl/2.
+            ttl: How long the locks outlast a crash of this process: 3 seconds to a day.
+            hold: The longest hold. The locks end after this time, even if the process lives.
+            margin: How long the work needs to stop. The default is a sixth of ttl or hold, and the maximum a half.
             shared: Admit other shared holders.
             permits: For a counting lock: take so many permits...
             of: ...of this total.
             value: The value of the first lock while it is held.
-            label: What listings show. The default names program, process and host.
-            on_lost: Called once, in a thread of its own, when the work must stop.
+            reentrant: If the caller holds the locks already, share that grant and its terms.
+            within: Count as nested in this grant of another thread or task.
+            detached: Belong to no thread or task, because another one releases the locks.
+            on_lost: Called once, in a thread or greenlet of its own, when the work must stop.
         """
-        wait, margin = math.inf if wait is None else wait, ttl / 6 if margin is None else margin
-        if not (1 <= ttl < math.inf and wait >= 0 and 0 <= margin <= ttl / 2):
-            raise ValueError("ttl must be at least 1 second, wait at least 0, and margin between 0 and ttl/2")
-        if (shared and of) or (permits != 1 and not of) or permits < 1:
-            raise ValueError("a semaphore needs `of` and at least one permit, and cannot be shared")
-        mode: Json = {"permits": permits, "of": of} if of else {"mode": "MODE_SHARED"} if shared else {}
-        request = {"path": path, **mode, "ttlMs": round(ttl * 1000), "label": label or _label()}
-        if more:
-            request["and"] = [{"path": other, **mode} for other in more]
-        if value:
-            request["value"] = value
-        return Lock(self._connected, Terms(request, ttl, wait, margin), on_lost)
+        check_flags(reentrant=reentrant, detached=detached)
+        check_callback(on_lost)
+        outer = within._claim if isinstance(within, Grant) and within._client is self else None
+        if within is not None and not isinstance(outer, SessionClaim):
+            raise TypeError("within must be a grant from `lock` of the same client")
+        if value and (shared or of):
+            raise ValueError("only an exclusive lock can have a value")
+        ttl = None if ttl is None else seconds("ttl", ttl, _MIN_TTL, DAY)
+        hold = self._hold if hold is None else seconds("hold", hold, _MIN_HOLD, 30 * DAY)
+        margin = None if margin is None else seconds("margin", margin, 0, min(ttl or self._ttl, hold or DAY) / 2)
+        paths, mode = check_paths(path, *more), check_mode(shared, permits, of)
+        terms = Terms(paths, mode, check_wait(wait), ttl, hold, margin, check_value(value), reentrant, on_lost=on_lost)
 
-    def _connected(self) -> Nodes:
-        if self._nodes is None or self._nodes.loop is not _background.loop():  # a forked process has another loop
-            self._nodes = Nodes(self.config, self._timeout)
-        return self._nodes
+        def new_claim(terms: Terms, blocking: bool) -> Claim:
+            core = self._running()
+            scopes = [Claims()] if detached else current_actor().scopes(core)
+            enclosing = outer if isinstance(outer, SessionClaim) and outer.core is core else None
+            return SessionClaim(core, terms, scopes, enclosing, blocking=blocking)
+
+        return Lock(self, terms, new_claim, detached=detached)
+
+    def elect(
+        self, path: str, name: str, *, ttl: Seconds | None = None, margin: Seconds | None = None, on_lost: OnLost | None = None
+    ) -> Lock:
+        """Returns a lock whose holder is the leader, and publishes `name` for `leader` and `observe`. It waits through any outage."""
+        if not name:
+            raise ValueError("a candidate needs a name, such as its address")
+        lock = self.lock(path, value=name, ttl=ttl, margin=margin, on_lost=on_lost)
+        lock._terms = lock._terms._replace(campaign=True, hold=None)
+        return lock
+
+    def leader(self, path: str) -> Leader | None:
+        """Returns who leads an election now."""
+        return _reads.leader_of(self.get_value(path))
+
+    async def leader_async(self, path: str) -> Leader | None:
+        """Is `leader` for asyncio."""
+        return _reads.leader_of(await self.get_value_async(path))
+
+    def observe(self, path: str) -> Watch[Leader | None]:
+        """Yields the leader of an election, or None, at once and after each change."""
+        leader: list[Leader | None] = [None]
+
+        def select(event: Event) -> list[Leader | None]:
+            if event.kind in ("reset", "listed", "value_set", "value_cleared"):
+                leader[0] = _reads.leader_of(event.value)
+            return leader if event.kind in ("current", "value_set", "value_cleared") else []
+
+        return Watch(self, self._running(), check_paths(path)[0], False, select)
+
+    def watch(self, path: str, *, recursive: bool = False) -> Watch[Event]:
+        """Yields the state of a lock, or of all at and below a path, and then each change. It takes a connection."""
+        check_flags(recursive=recursive)
+        return Watch(self, self._running(), check_paths(path)[0], recursive, lambda event: [event])
+
+    def explain(self, path: str) -> LockState:
+        """Returns who holds a lock, and who waits for it."""
+        return self._read(_reads.explain, path).wait()
+
+    async def explain_async(self, path: str) -> LockState:
+        """Is `explain` for asyncio."""
+        return await self._read(_reads.explain, path).wait_async()
+
+    def get_value(self, path: str) -> Value:
+        """Returns the value of a lock."""
+        return self._read(_reads.get_value, path).wait()
+
+    async def get_value_async(self, path: str) -> Value:
+        """Is `get_value` for asyncio."""
+        return await self._read(_reads.get_value, path).wait_async()
+
+    def set_value(self, path: str, value: str | bytes, *, if_version: int | None = None) -> int:
+        """Writes up to 4,096 bytes to a lock that nobody holds, and returns their version. An empty value clears it.
+
+        It raises NotAcquired if the lock is held, and ValueChanged unless the value has `if_version`, where 0 stands for none.
+        After Unavailable, the write may have taken effect.
+        """
+        return self._set_value(path, value, if_version).wait()
+
+    async def set_value_async(self, path: str, value: str | bytes, *, if_version: int | None = None) -> int:
+        """Is `set_value` for asyncio."""
+        return await self._set_value(path, value, if_version).wait_async()
+
+    def acquire_lease(self, path: str, *more: str, ttl: Seconds, wait: Seconds | None = 0) -> Lease:
+        """Takes exclusive locks for another process, which must `adopt` their secret within `ttl`. A wait takes a connection."""
+        request = self._request_lease((path, *more), ttl, wait)
+        request.wait()
+        return request.keep()
+
+    async def acquire_lease_async(self, path: str, *more: str, ttl: Seconds, wait: Seconds | None = 0) -> Lease:
+        """Is `acquire_lease` for asyncio."""
+        request = self._request_lease((path, *more), ttl, wait)
+        await request.wait_async()
+        return request.keep()
+
+    def adopt(self, secret: str, *, margin: Seconds | None = None, on_lost: OnLost | None = None) -> Lock:
+        """Returns a lock that keeps a lease alive, and releases it in the end. Taking it raises LockLost if the lease has ended.
+
+        Adopt a secret once: adopters do not exclude each other, and the first release ends the lease for all.
+        """
+        if not isinstance(secret, str):
+            raise TypeError("adopt takes the secret of a lease, which is a str")
+        check_callback(on_lost)
+        margin = None if margin is None else seconds("margin", margin, 0, self._ttl / 2)
+        terms = Terms(("the lease",), {}, margin=margin, on_lost=on_lost)
+        return Lock(self, terms, lambda terms, _: Adoption(self._running(), terms, secret), detached=True)
+
+    def close(self) -> None:
+        """Tells all holders to stop, and frees their locks when they have, or after their margins. Other calls raise Closed."""
+        self._closed_in = os.getpid()
+        if core := self._core:
+            core.closed.wait(core.close())
+
+    async def close_async(self) -> None:
+        """Is `close` for asyncio."""
+        self._closed_in = os.getpid()
+        if core := self._core:
+            await core.closed.wait_async(core.close())
+
+    def close_on_sigterm(self) -> None:
+        """Lets SIGTERM close the client, and only then do what it did before. Only the main thread may call it."""
+        before = signal.getsignal(signal.SIGTERM)
+
+        def handle(number: int, _: object) -> None:
+            signal.signal(number, signal.SIG_DFL if before is None else before)
+            self._closed_in, core, pending = os.getpid(), self._core, [number]
+
+            def resend() -> None:
+                with suppress(IndexError):
+                    os.kill(os.getpid(), pending.pop())
+
+            if core and not core.inherited():  # this must not wait: the main thread may be the one that has to stop its work
+                core.closed.listen(resend)
+                core.close()
+            else:
+                resend()
+
+        signal.signal(signal.SIGTERM, handle)
+
+    def __enter__(self) -> Client:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __del__(self) -> None:
+        if core := getattr(self, "_core", None):
+            core.close()
+
+    def _read(self, read: Callable[[Any, str, Callable[[], bool]], Awaitable[T]], path: str) -> Call[T]:
+        core, (path,) = self._running(), check_paths(path)
+        return Call[T](core).start(lambda wanted: read(core.link, path, wanted))
+
+    def _set_value(self, path: str, value: str | bytes, if_version: int | None) -> Call[int]:
+        if if_version is not None and type(if_version) is not int:
+            raise TypeError("if_version must be the version of a value, which is an int")
+        core, (path,), data = self._running(), check_paths(path), check_value(value)
+        return Call[int](core).start(lambda wanted: _reads.set_value(core.session(None), path, data, {"ifVersion": if_version}, wanted))
+
+    def _request_lease(self, paths: tuple[str, ...], ttl: Seconds, wait: Seconds | None) -> LeaseRequest:
+        request = LeaseRequest(self._running(), Terms(check_paths(*paths), {}, check_wait(wait), seconds("ttl", ttl, 1, 30 * DAY)))
+        request.core.submit(request, request.run)
+        return request
+
+    def _running(self) -> Core:
+        """Returns the core of this process, and starts one if necessary."""
+        if self._closed_in == os.getpid():
+            raise Closed("the client is closed", "closed")
+        old = self._core
+        if old and not old.closing and not old.inherited():
+            return old
+        if old and old.inherited():
+            old.disown(just_forked=False)
+        try:
+            new = Core(self.config, self._label or _label(), self._ttl, self._timeout)
+        except (OSError, RuntimeError) as error:  # there are no descriptors or threads left
+            raise Unavailable(f"cannot start the background thread: {error}") from None
+        self._core = self._successors.setdefault(old, new)
+        if self._core is not new:
+            new.close()
+        return self._core
 
 
 def _label() -> str:
-    program = os.path.basename(sys.argv[0]) if sys.argv else ""
-    return f"python {program[:32]}, pid {os.getpid()} on {socket.gethostname()}".encode(errors="replace").decode()
-
-
-class Lock:
-    """A request for locks, which serves one block at a time.
-
-    The end of the block releases them. It raises LockLost if they were lost, unless the block raises an error of its own.
-    In `async with`, a loss also cancels the block.
-    """
-
-    def __init__(self, nodes: Callable[[], Nodes], terms: Terms, on_lost: Callable[[LockLost], object] | None) -> None:
-        self._nodes, self._terms = nodes, terms
-        self._on_lost = on_lost or (lambda _: None)
-        self._in_use = threading.Lock()
-        self._inside = self._cancelled = False
-
-    def acquire(self) -> Grant:
-        """Blocks until it has the locks. The caller must call Grant.release."""
-        return _acquire(Lease(self._nodes(), self._terms, self._on_lost))
-
-    def _enter(self, on_lost: Callable[[LockLost], object]) -> Lease:
-        lease = Lease(self._nodes(), self._terms, on_lost)
-        if not self._in_use.acquire(blocking=False):
-            raise RuntimeError("another block uses this object: call lock() for each block")
-        self._lease = lease
-        return lease
-
-    def __enter__(self) -> Grant:
-        lease = self._enter(self._on_lost)
-        try:
-            return _acquire(lease)
-        except BaseException:
-            self._in_use.release()
-            raise
-
-    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        lease = self._lease
-        self._in_use.release()
-        lease.end_and_wait()
-        if lease.loss and error is None:
-            raise lease.loss
-
-    async def __aenter__(self) -> Grant:
-        loop, task = asyncio.get_running_loop(), asyncio.current_task()
-
-        def cancel() -> None:
-            if task and self._inside and self._lease is lease:
-                self._cancelled = task.cancel()
-
-        def on_lost(loss: LockLost) -> None:
-            with suppress(RuntimeError):  # the loop is closed
-                loop.call_soon_threadsafe(cancel)
-            self._on_lost(loss)
-
-        lease = self._enter(on_lost)
-        try:
-            lease.begin()
-            grant = Grant(lease, await asyncio.wrap_future(lease.granted))
-            grant.check()
-        except BaseException:
-            self._in_use.release()
-            await asyncio.wrap_future(lease.end())
-            raise
-        self._task, self._inside, self._cancelled = task, True, False
-        return grant
-
-    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
-        lease, self._inside = self._lease, False
-        # If somebody else has cancelled the task, too, it stays cancelled. Python can tell that from 3.11 on.
-        only_ours = self._cancelled and getattr(self._task, "uncancel", lambda: 0)() == 0
-        self._in_use.release()
-        await asyncio.wrap_future(lease.end())
-        if lease.loss and (error is None or (only_ours and isinstance(error, asyncio.CancelledError))):
-            raise lease.loss
-
-
-def _acquire(lease: Lease) -> Grant:
-    try:
-        lease.begin()
-        grant = Grant(lease, lease.granted.result())
-        grant.check()
-        return grant
-    except BaseException:
-        lease.end_and_wait()
-        raise
+    program = os.path.basename(sys.argv[0]) if getattr(sys, "argv", None) else ""
+    return f"python {program[:32]}, pid {os.getpid()} on {_native.sockets.gethostname()}".encode(errors="replace").decode()

@@ -3,19 +3,30 @@
 import time
 
 _BOOT = getattr(time, "CLOCK_BOOTTIME", None)
+# Libraries that freeze the time in tests replace these functions in every module, but not inside a tuple.
+_REAL = (time.monotonic, time.time)
+
+HOLD_FACTOR = 0.98
+"""The part of a hold that is certain, if each clock is off by up to 1 %."""
+
+
+def now() -> float:
+    return _REAL[0]()
 
 
 def _clocks() -> tuple[float, float, float]:
-    return time.monotonic(), time.time(), 0.0 if _BOOT is None else time.clock_gettime(_BOOT)
+    return _REAL[0](), _REAL[1](), 0.0 if _BOOT is None else time.clock_gettime(_BOOT)
 
 
-class Stopwatch:
-    """The monotonic clock stands still while the machine is suspended. So the clock that has advanced most counts."""
+class Span:
+    """A time that begins now. The monotonic clock stands still while the machine is suspended, so the clock that advances most counts."""
 
-    def __init__(self) -> None:
+    def __init__(self, length: float = 0) -> None:
+        self.length = length
         self._start = _clocks()
         self._elapsed = 0.0
 
-    def elapsed(self) -> float:
-        elapsed = self._elapsed = max(self._elapsed, *(now - start for now, start in zip(_clocks(), self._start)))
-        return elapsed
+    def left(self) -> float:
+        (mono, wall, boot), start = _clocks(), self._start
+        elapsed = self._elapsed = max(self._elapsed, mono - start[0], wall - start[1], boot - start[2])
+        return max(self.length - elapsed, 0.0)

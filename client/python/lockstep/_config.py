@@ -8,19 +8,29 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from ._errors import ConfigError
-from ._files import Cluster, Files, read, split_address
+from ._files import Cluster, Files, is_pem, read, split_address
 
 
 @dataclass(frozen=True)
 class Config:
-    """How to reach a cluster. `ca`, `cert` and `key` name PEM files. The nodes must confirm `cluster`, unless it is empty."""
+    """How to reach a cluster. `ca`, `cert` and `key` are PEM files or text. The nodes must confirm `cluster`, unless it is empty."""
 
     endpoints: Sequence[str]
     cluster: str
-    ca: str
-    cert: str
-    key: str
+    ca: str = field(repr=False)
+    cert: str = field(repr=False)
+    key: str = field(repr=False)
     password: str = field(repr=False)
+    server_name: str
+    only_endpoints: bool
+
+
+def _file_or_text(value: str) -> str:
+    if is_pem(value):
+        return value.replace("\\n", "\n")  # as many platforms write a variable of several lines
+    if re.search("[A-Za-z0-9+/]{64}", value) and "." not in value and not os.path.exists(value):  # perhaps a key in base64
+        raise ConfigError("a certificate or key is neither a file nor PEM text, which begins with -----BEGIN")
+    return os.path.abspath(value)
 
 
 def _env(name: str) -> str:
@@ -34,6 +44,8 @@ class Finder:
         self._asked, self._data, self._file = asked, data, file
         self._name = asked.cluster
         self._password = (asked.password or ("" if asked.cert else _env("PASSWORD"))).strip()
+        self._server_name = asked.server_name or _env("SERVER_NAME")
+        self._only = "true" if asked.only_endpoints else _env("ONLY_ENDPOINTS")
         self._endpoints: list[str] = []
         self._endpoints_at = ""
         self._certificates: list[str] = []
@@ -52,10 +64,14 @@ class Finder:
             raise ConfigError(f"cannot read the configuration: {error}") from None
         for address in self._endpoints:
             split_address(address, self._endpoints_at)
-        ca, cert, key = (os.path.abspath(file) for file in self._certificates)
+        if not re.fullmatch(r"([\w-]+(\.[\w-]+)*)?", self._server_name, re.ASCII):
+            raise ConfigError("the server name is not a DNS name: write it like locks.example.com")
+        if self._only not in ("", "true", "false"):
+            raise ConfigError("only-endpoints and LOCKSTEP_ONLY_ENDPOINTS must be true or false")
+        ca, cert, key = map(_file_or_text, self._certificates)
         if self._password:
             cert = key = ""
-        return Config(tuple(self._endpoints), self._name, ca, cert, key, self._password)
+        return Config(tuple(self._endpoints), self._name, ca, cert, key, self._password, self._server_name, self._only == "true")
 
     def _options(self) -> None:
         self._addresses(self._asked.endpoints, "endpoints")
@@ -85,6 +101,8 @@ class Finder:
 
     def _use(self, cluster: Cluster) -> None:
         self._name = self._name or cluster.name
+        self._server_name = self._server_name or cluster.server_name
+        self._only = self._only or cluster.only_endpoints
         self._endpoints = self._endpoints or cluster.endpoints
         self._certificates = self._certificates or cluster.certificates
 

@@ -17,6 +17,10 @@ class Unavailable(Error):
     """No node has served the request in time."""
 
 
+class Closed(Error):
+    """The client is closed."""
+
+
 class LockLost(Error):
     """The program must not rely on the lock any longer."""
 
@@ -29,6 +33,14 @@ class NotAcquired(Refused):
     """Others have the lock, and the wait is over. A later attempt may succeed."""
 
 
+class Deadlock(NotAcquired):
+    """The request would wait forever: for its own caller, or for others that wait for the caller."""
+
+
+class ValueChanged(Refused):
+    """The value no longer has the version that the write expects."""
+
+
 class Denied(Refused):
     """The credentials are not valid, or their principal lacks a right."""
 
@@ -37,6 +49,15 @@ class Exhausted(Refused):
     """The request exceeds a quota or a limit."""
 
 
-def refusal(status: int, message: str, reason: str) -> Refused:
-    """Returns the error for an HTTP status."""
-    return {401: Denied, 403: Denied, 409: NotAcquired, 429: Exhausted}.get(status, Refused)(message, reason)
+_BY_REASON: dict[str, type[Error]] = {
+    "": Unavailable, "not_bound": Unavailable, "too_slow": Unavailable, "deadlock": Deadlock, "died": Deadlock, "version": ValueChanged,
+}
+_BY_CODE: dict[str, type[Error]] = {
+    "unauthenticated": Denied, "permission_denied": Denied, "aborted": NotAcquired, "resource_exhausted": Exhausted,
+    "invalid_argument": Refused, "failed_precondition": Refused, "not_found": Refused,
+}
+
+
+def error_for(code: str, message: str, reason: str) -> Error:
+    """Returns the error for a code of the Connect protocol."""
+    return _BY_REASON.get(reason, _BY_CODE.get(code, Unavailable))(message, reason)

@@ -17,6 +17,8 @@ class Cluster(NamedTuple):
     name: str
     endpoints: list[str]
     certificates: list[str]  # ca, cert, key
+    server_name: str
+    only_endpoints: str
 
 
 class Files:
@@ -83,7 +85,13 @@ def read(name: str) -> str:
     return text
 
 
+def is_pem(value: str) -> bool:
+    return "-----BEGIN" in value
+
+
 def split_address(address: str, at: str = "endpoints") -> tuple[str, int]:
+    if "@" in address:  # it may have a password
+        raise ConfigError(f"{at}: an address has credentials: use host:port, such as 10.0.0.1:7411")
     match = re.fullmatch(r"(?:\[([^\[\]]*)\]|([^:\[\]]*)):([0-9]{1,5})", address)
     if not match or not 0 < int(match[3]) < 65536:
         raise ConfigError(f'{at}: "{address}" is not an address: use host:port, such as 10.0.0.1:7411')
@@ -92,7 +100,7 @@ def split_address(address: str, at: str = "endpoints") -> tuple[str, int]:
 
 def _cluster(name: str, node: Node, folder: str) -> Cluster:
     required = ("endpoints", "ca", "cert", "key")
-    options = _options(node, *required, "transport")
+    options = _options(node, *required, "transport", "server-name", "only-endpoints")
     for option in required:
         if option not in options:
             raise node.wrong(f"{option} is missing")
@@ -103,7 +111,12 @@ def _cluster(name: str, node: Node, folder: str) -> Cluster:
         raise options["endpoints"].wrong("write a list of addresses, such as [10.0.0.1:7411, 10.0.0.2:7411]")
     for item in items:
         split_address(_text(item), item.at)
-    return Cluster(name, [_text(item) for item in items], [os.path.join(folder, _text(options[o])) for o in required[1:]])
+    for option in required[1:]:
+        if is_pem(_text(options[option])):
+            raise options[option].wrong("write the name of a file, not its content")
+    files = [os.path.join(folder, _text(options[option])) for option in required[1:]]
+    server_name, only_endpoints = (_text(options[option]) if option in options else "" for option in ("server-name", "only-endpoints"))
+    return Cluster(name, [_text(item) for item in items], files, server_name, only_endpoints)
 
 
 def _options(node: Node, *known: str) -> dict[str, Node]:

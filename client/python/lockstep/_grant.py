@@ -2,57 +2,176 @@
 
 from __future__ import annotations
 
-import threading
-from collections.abc import Mapping
-from typing import NamedTuple
+import math
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from typing import Any, NoReturn, TypeVar
 
-from ._errors import LockLost
-from ._http import Json
-from ._lease import Lease
+from ._call import Call
+from ._claim import RELEASE_PATIENCE, Claim
+from ._clock import now
+from ._errors import Error, LockLost
+from ._holding import Fence
+from ._host import logger
+from ._terms import DAY, Seconds, check_value, seconds
 
+T = TypeVar("T")
 
-class Fence(NamedTuple):
-    """The fencing token of one lock, and the highest token that it excludes."""
-
-    token: int
-    floor: int
+_TICK = 1.0
 
 
 class Grant:
-    """Locks that the program holds. Any thread may use it."""
+    """Locks that the program holds. Any thread may use it. If the program drops it, the client warns and releases the locks."""
 
-    path: str
-    """The first lock of the request."""
-    token: int
-    """Its fencing token. Send it with each write to a resource that checks it."""
-    floor: int
-    """The highest token that this grant excludes."""
-    fences: Mapping[str, Fence]
-    """Token and floor of each lock, by path."""
-    lost: threading.Event
-    """Set when the work must stop. A release does not set it."""
+    def __init__(self, client: object, claim: Claim) -> None:
+        self._client, self._claim = client, claim  # a client that nobody refers to closes
 
-    def __init__(self, lease: Lease, answer: Json) -> None:
-        self._lease = lease
-        self.fences = {one["path"]: Fence(int(one["token"]), int(one.get("floor", 0))) for one in (answer, *answer.get("and", []))}
-        self.path = answer["path"]
-        self.token, self.floor = self.fences[self.path]
-        self.lost = lease.lost
+    @property
+    def path(self) -> str:
+        """The first lock of the request."""
+        return self._claim.terms.paths[0]
 
-    def __repr__(self) -> str:
-        return f"Grant(path={self.path!r}, token={self.token}, floor={self.floor})"
+    @property
+    def token(self) -> int:
+        """Its fencing token. Send it with each write to a resource that checks it."""
+        return self._claim.holding.fences[self.path].token
+
+    @property
+    def floor(self) -> int:
+        """The highest token that this grant excludes."""
+        return self._claim.holding.fences[self.path].floor
+
+    @property
+    def fences(self) -> Mapping[str, Fence]:
+        """Token and floor of each lock, by path."""
+        return {path: self._claim.holding.fences[path] for path in self._claim.terms.paths}
+
+    @property
+    def lost(self) -> Lost:
+        """Is set when the work must stop. A release does not set it."""
+        return Lost(self)
 
     def check(self) -> None:
         """Raises LockLost unless more than the margin remains. It reads the clocks, and sends nothing."""
-        if problem := self._lease.problem():
+        if problem := self._claim.problem():
             raise LockLost(str(problem), problem.reason)
 
     def remaining(self) -> float:
         """Returns for how many seconds the program may still act, including the margin."""
-        return self._lease.remaining()
+        return self._claim.remaining()
 
     def release(self) -> None:
-        """Frees the locks, and then raises LockLost if they were lost. It blocks."""
-        self._lease.end_and_wait()
-        if self._lease.loss:
-            raise self._lease.loss
+        """Frees the locks, and then raises LockLost if they were lost. After 2 seconds it leaves the rest to the background."""
+        claim, first = self._claim, not self._claim.given_up
+        claim.give_up()
+        if first and not claim.core.loop.is_current():  # the collector can leave a block in the background thread
+            self._warn_unless(claim.ended.wait(RELEASE_PATIENCE))
+            claim.core.rest_before_fork()
+        self._raise_loss()
+
+    def release_async(self) -> Coroutine[Any, Any, None]:
+        """Is `release` for asyncio. The release begins with the call, so no cancellation prevents it."""
+        claim, first = self._claim, not self._claim.given_up
+        claim.give_up()
+
+        async def release_async() -> None:
+            if first:
+                self._warn_unless(await claim.ended.wait_async(RELEASE_PATIENCE))
+            self._raise_loss()
+
+        return release_async()
+
+    def set_value(self, value: str | bytes, *, until_released: bool | None = None) -> int:
+        """Writes the value of the first lock, which must be exclusive, and returns its version. It raises LockLost after a loss.
+
+        With `until_released`, the value ends with the grant. That is the default if the request had a value, as in an election.
+        """
+        return self._set_value(value, until_released).wait()
+
+    async def set_value_async(self, value: str | bytes, *, until_released: bool | None = None) -> int:
+        """Is `set_value` for asyncio."""
+        return await self._set_value(value, until_released).wait_async()
+
+    def extend(self, hold: Seconds) -> None:
+        """Lets a grant with a `hold` last for at least so long from now. Other grants need no extension."""
+        self._extend(hold).wait()
+
+    async def extend_async(self, hold: Seconds) -> None:
+        """Is `extend` for asyncio."""
+        await self._extend(hold).wait_async()
+
+    def _set_value(self, value: str | bytes, until_released: bool | None) -> Call[int]:
+        claim, data = self._claim, check_value(value)
+        ends = bool(claim.terms.value) if until_released is None else until_released
+        return self._call(lambda wanted: claim.set_value(data, wanted, until_released=ends))
+
+    def _extend(self, hold: Seconds) -> Call[None]:
+        claim, length = self._claim, seconds("hold", hold, 0.1, 30 * DAY)
+        return self._call(lambda wanted: claim.extend(length, wanted))
+
+    def _call(self, work: Callable[[Callable[[], bool]], Awaitable[T]]) -> Call[T]:
+        claim = self._claim
+
+        async def while_held(wanted: Callable[[], bool]) -> T:
+            try:
+                return await work(lambda: wanted() and claim.remaining() > 0)
+            except Error as error:
+                if error.reason == "not_holder":
+                    claim.holding.end("it was taken away", "broken")
+                raise claim.problem() or error from None
+
+        if not self.remaining():  # within the margin, the program may still record how far it has come
+            self.check()
+        return Call[T](claim.core).start(while_held)
+
+    def _warn_unless(self, released: bool) -> None:
+        if not released and not self._claim.loss() and self._claim.core.may_warn():
+            logger.warning("%s stays taken until a node answers, or until its TTL is over", self.path)
+
+    def _raise_loss(self) -> None:
+        if loss := self._claim.loss():
+            raise LockLost(str(loss), loss.reason)
+
+    def __repr__(self) -> str:
+        return f"Grant(path={self.path!r}, token={self.token}, floor={self.floor})" if self._claim.granted else "Grant()"
+
+    def __del__(self) -> None:
+        if not hasattr(self, "_claim"):  # Ctrl-C has interrupted the constructor
+            return
+        if self._claim.granted:
+            self._claim.lose("the program has dropped its grant without a release, so the client releases it", "dropped")
+        else:
+            self._claim.give_up()
+
+    def __await__(self) -> NoReturn:
+        self._claim.give_up()
+        raise TypeError("acquire() blocks, and cannot be awaited: use `async with`, or acquire_async() and release_async()")
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("a grant cannot leave its process: pass its token, or use acquire_lease() and adopt()")
+
+
+class Lost:
+    """The reading half of an event, for threads, greenlets and tasks."""
+
+    def __init__(self, grant: Grant) -> None:
+        self._grant, self._claim = grant, grant._claim
+
+    def is_set(self) -> bool:
+        self._claim.problem()
+        return self._claim.loss() is not None
+
+    __bool__ = is_set
+
+    def wait(self, timeout: float | None = None) -> bool:
+        """Returns True at the loss, and False after `timeout` seconds."""
+        end = math.inf if timeout is None else now() + timeout
+        while not self.is_set() and now() < end:
+            self._claim.lost.wait(min(end - now(), _TICK))
+        return self.is_set()
+
+    async def wait_async(self, timeout: float | None = None) -> bool:
+        """Is `wait` for asyncio."""
+        end = math.inf if timeout is None else now() + timeout
+        while not self.is_set() and now() < end:
+            await self._claim.lost.wait_async(min(end - now(), _TICK))
+        return self.is_set()

@@ -1,98 +1,184 @@
-"""JSON over one kept HTTP/1.1 connection with TLS."""
+"""The Connect protocol with JSON, over one kept HTTP/1.1 connection with TLS. A failure of the connection is an OSError or a ValueError."""
 
 from __future__ import annotations
 
-import asyncio
 import json
-import socket
-import ssl
-from concurrent.futures import Future, InvalidStateError
+import os
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from . import _background
+from ._clock import now
 from ._config import Config
-from ._errors import ConfigError, Unavailable, refusal
+from ._errors import Unavailable, error_for
+from ._loop import Loop
 from ._names import Name
+from ._native import sockets
+from ._tls import Certificates
 
 Json = dict[str, Any]
 
-_SERVER_NAME = "node.lockstep.internal"
-_MAX_ANSWER = 1 << 20
-
-
-def load_tls(config: Config) -> ssl.SSLContext:
-    if not ssl.HAS_TLSv1_3:
-        raise ConfigError(f"nodes require TLS 1.3, which {ssl.OPENSSL_VERSION} lacks: use another build of Python")
-    try:
-        tls = ssl.create_default_context(cafile=config.ca)
-        if config.cert:
-            tls.load_cert_chain(config.cert, config.key, password="")
-    except OSError as error:
-        files = ", ".join(filter(None, (config.ca, config.cert, config.key)))
-        raise ConfigError(f"cannot use the certificates {files}: {error}") from None
-    tls.minimum_version = ssl.TLSVersion.TLSv1_3
-    tls.set_alpn_protocols(["http/1.1"])
-    return tls
-
-
-async def connect(name: Name, tls: ssl.SSLContext, password: str, seconds: float) -> Connection:
-    dialed: Future[socket.socket] = Future()
-
-    def dial() -> None:
-        with suppress(InvalidStateError):  # the caller has given up
-            try:
-                dialed.set_result(name.dial(seconds))
-            except Exception as error:
-                dialed.set_exception(error)
-
-    _background.in_thread(dial)
-    sock = await asyncio.wrap_future(dialed)
-    _background.sockets.add(sock)
-    reader, writer = await asyncio.open_connection(sock=sock, ssl=tls, server_hostname=_SERVER_NAME)
-    return Connection(reader, writer, password)
+_NODE_NAME = "node.lockstep.internal"
+_MAX_ANSWER = 64 << 20  # the state of a session with 100,000 locks
+_END_OF_STREAM = 2
+_TICK = 0.25
 
 
 class Connection:
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, password: str) -> None:
-        self._reader, self._writer = reader, writer
-        self._headers = f"Host: {_SERVER_NAME}\r\nUser-Agent: lockstep-python\r\nContent-Type: application/json\r\n"
-        if password:
-            self._headers += f"Authorization: Bearer {password}\r\n"
-        self._ready = True
+    """It calls on_silence, with the seconds so far, several times a second while it waits for the node."""
 
-    def usable(self) -> bool:
-        return self._ready and not self._reader.at_eof() and self._reader.exception() is None
+    def __init__(self, loop: Loop, config: Config, certificates: Certificates) -> None:
+        self._loop, self._ssl = loop, certificates.ssl
+        name = config.server_name or _NODE_NAME
+        self._headers = f"Host: {name}\r\nUser-Agent: lockstep-python\r\n"
+        if config.password:
+            self._headers += f"Authorization: Bearer {config.password}\r\n"
+        self._incoming, self._outgoing = self._ssl.MemoryBIO(), self._ssl.MemoryBIO()
+        self._tls = certificates.current().wrap_bio(self._incoming, self._outgoing, server_hostname=name)
+        self._socket: Any = None
+        self._input, self._messages = bytearray(), bytearray()
+        self._chunked = self._closed = self.reusable = False
+        self._unread = 0
+        self.timeout = self.used_at = 0.0
+        self.on_silence: Callable[[float], object] = lambda _: None
+
+    async def open(self, name: Name) -> None:
+        *others, last = await name.addresses(self.timeout)
+        for address in others:
+            with suppress(OSError):
+                await self._dial(address, self.timeout / 3)
+                break
+        else:
+            await self._dial(last, self.timeout)
+        while True:
+            with suppress(self._ssl.SSLWantReadError):
+                self._tls.do_handshake()
+                return
+            await self._flush()
+            await self._receive()
 
     def close(self) -> None:
-        self._ready = False
-        self._writer.transport.abort()
+        self._closed, self.reusable = True, False
+        self._loop.close(self._socket)
 
-    async def post(self, method: str, request: Json) -> Json:
-        self._ready = False
-        body = json.dumps(request)
-        self._writer.write(f"POST /lockstep.v1.{method} HTTP/1.1\r\n{self._headers}Content-Length: {len(body)}\r\n\r\n{body}".encode())
-        first, *lines = (await self._reader.readuntil(b"\r\n\r\n")).decode("latin-1").lower().split("\r\n")
-        status = int(first[9:12])
-        headers = {name: value.strip() for name, _, value in (line.partition(":") for line in lines)}
-        answer: Json = json.loads(await self._body(headers))
-        self._ready = headers.get("connection") != "close"
-        if status == 200:
-            return answer
-        message, reason = answer.get("message", first), headers.get("lockstep-reason", "")
-        if status >= 500 or not reason:
-            raise Unavailable(message, reason)
-        raise refusal(status, message, reason)
+    async def post(self, method: str, request: Json, headers: str) -> Json:
+        received = await self._exchange(method, "json", json.dumps(request).encode(), headers)
+        return await self._answer(received)
 
-    async def _body(self, headers: dict[str, str]) -> bytes:
-        body = b""
-        chunked = headers.get("transfer-encoding") == "chunked"
-        while True:
-            size = int(await self._reader.readuntil(), 16) if chunked else int(headers.get("content-length", 0))
-            if len(body) + size > _MAX_ANSWER:
-                raise ValueError("the answer is too large")
-            body += await self._reader.readexactly(size)
-            if chunked:
-                await self._reader.readuntil()
-            if not chunked or size == 0:
-                return body
+    async def begin_stream(self, method: str, request: Json, headers: str) -> None:
+        body = json.dumps(request).encode()
+        await self._exchange(method, "connect+json", b"\0" + len(body).to_bytes(4, "big") + body, headers)
+
+    async def next_message(self) -> Json:
+        """Raises an Error at the end of the stream."""
+        buffer = self._messages
+        while len(buffer) < (end := 5 + int.from_bytes(buffer[1:5], "big")):
+            chunk = await self._chunk()
+            if not chunk or end > _MAX_ANSWER:
+                raise ValueError("the stream is broken")
+            buffer += chunk
+        flags, message = buffer[0], _object(buffer[5:end])
+        del buffer[:end]
+        if flags & _END_OF_STREAM:
+            error = message.get("error", {})
+            reason = message.get("metadata", {}).get("Lockstep-Reason", [""])[0]
+            raise error_for(error.get("code", ""), error.get("message", "the stream has ended"), reason)
+        return message
+
+    async def _exchange(self, method: str, media: str, body: bytes, headers: str) -> dict[str, str]:
+        self.reusable = False
+        head = f"POST /lockstep.v1.{method} HTTP/1.1\r\n{self._headers}{headers}"
+        self._tls.write(f"{head}Content-Type: application/{media}\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body)
+        await self._flush()
+        first, *lines = (await self._read_until(b"\r\n\r\n")).decode("latin-1").lower().split("\r\n")
+        received = {name: value.strip() for name, _, value in (line.partition(":") for line in lines)}
+        self._chunked, self._unread = received.get("transfer-encoding") == "chunked", int(received.get("content-length", 0))
+        if first[9:12] == "200":
+            return received
+        if "lockstep-reason" not in received:
+            raise Unavailable(f"a proxy has answered with the status {first[9:80]}")
+        error = await self._answer(received)
+        raise error_for(error.get("code", ""), error.get("message", first), received["lockstep-reason"])
+
+    async def _answer(self, headers: dict[str, str]) -> Json:
+        body = bytearray()
+        while len(body) < _MAX_ANSWER and (chunk := await self._chunk()):
+            body += chunk
+        answer = _object(body)
+        self.reusable = not self._closed and headers.get("connection") != "close"
+        return answer
+
+    async def _chunk(self) -> bytearray:
+        """Returns the next part of the body, which is empty at its end."""
+        if not self._chunked:
+            size, self._unread = self._unread, 0
+            return await self._read(size)
+        size = int(await self._read_until(b"\r\n"), 16)
+        return (await self._read(size + 2))[:size]
+
+    async def _read_until(self, separator: bytes) -> bytearray:
+        while (at := self._input.find(separator)) < 0:
+            await self._decrypt()
+        return (await self._read(at + len(separator)))[:at]
+
+    async def _read(self, size: int) -> bytearray:
+        while len(self._input) < size:
+            await self._decrypt()
+        data = self._input[:size]
+        del self._input[:size]
+        return data
+
+    async def _decrypt(self) -> None:
+        if len(self._input) > _MAX_ANSWER:
+            raise ValueError("the answer is too large")
+        if not self._incoming.pending:
+            await self._receive()
+        with suppress(self._ssl.SSLWantReadError):
+            data = self._tls.read(16 << 10)  # a whole record
+            if not data:
+                raise ConnectionError("the connection has ended")
+            self._input += data
+
+    async def _receive(self) -> None:
+        await self._wait(self.timeout)
+        with suppress(BlockingIOError):
+            data = self._socket.recv(64 << 10)
+            if not data:
+                raise ConnectionError("the connection has ended")
+            self._incoming.write(data)
+
+    async def _flush(self) -> None:
+        data = self._outgoing.read()
+        while data:
+            try:
+                data = data[self._socket.send(data, getattr(sockets, "MSG_NOSIGNAL", 0)) :]
+            except BlockingIOError:
+                await self._wait(self.timeout, write=True)
+
+    async def _dial(self, address: Any, seconds: float) -> None:
+        self._loop.close(self._socket)
+        self._socket = sockets.socket(address[0], sockets.SOCK_STREAM)
+        self._loop.sockets.add(self._socket)
+        self._socket.setblocking(False)
+        self._socket.setsockopt(sockets.IPPROTO_TCP, sockets.TCP_NODELAY, 1)
+        with suppress(BlockingIOError):
+            self._socket.connect(address[4])
+        await self._wait(seconds, write=True)
+        if code := self._socket.getsockopt(sockets.SOL_SOCKET, sockets.SO_ERROR):
+            raise OSError(code, os.strerror(code))
+
+    async def _wait(self, seconds: float, *, write: bool = False) -> None:
+        began = now()
+        while not await self._loop.until_ready(self._socket, _TICK, write=write):
+            if now() - began >= seconds:
+                raise TimeoutError("no answer in time")
+            self.on_silence(now() - began)
+        if self._closed:
+            raise ConnectionError("the client has turned to another node")
+
+
+def _object(text: bytearray) -> Json:
+    decoded = json.loads(text.decode())
+    if not isinstance(decoded, dict):
+        raise ValueError("the answer is not a JSON object")
+    return decoded

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import math
-import socket
-from concurrent.futures import Future, wait
-from time import monotonic
+from typing import Any
 
-from . import _background
+from . import _native
+from ._clock import now
 from ._files import split_address
+from ._loop import Loop, Signal
 
 _PATIENCE = 0.05
 _REFRESH_EVERY = 30.0
@@ -17,44 +17,51 @@ _REFRESH_EVERY = 30.0
 class Name:
     """The address of one node."""
 
-    def __init__(self, address: str) -> None:
-        self._address = address
-        self._good: list[str] = []
+    def __init__(self, loop: Loop, address: str) -> None:
+        host, self._port = split_address(address)
+        self._loop, self._host = loop, host.encode()
         self._asked_at = -math.inf
-        self._lookup: Future[None] | None = None
+        self._pending: Signal | None = None
+        self._error = OSError("the DNS has not answered")
+        try:
+            self._good, self._numeric = self._resolve(_native.sockets.AI_NUMERICHOST), True
+        except OSError:
+            self._good, self._numeric = [], False
 
     def prefetch(self) -> None:
-        if monotonic() - self._asked_at > _REFRESH_EVERY:
+        if not self._numeric and now() - self._asked_at > _REFRESH_EVERY:
             self._look_up()
 
-    def dial(self, seconds: float) -> socket.socket:
-        """Blocks. An answer of the DNS that comes too late counts for the next call."""
-        lookup = self._look_up()
-        if self._good:
-            wait([lookup], _PATIENCE)
-        else:
-            lookup.result()
-        (*others, last), port = self._good, split_address(self._address)[1]
-        for host in others:
-            try:
-                return socket.create_connection((host, port), seconds)
-            except OSError:
-                continue
-        return socket.create_connection((last, port), seconds)
+    async def addresses(self, seconds: float) -> list[Any]:
+        """Returns results of getaddrinfo. An answer of the DNS that comes too late counts for the next call."""
+        if not self._numeric:
+            await self._look_up().wait(_PATIENCE if self._good else seconds)
+        if not self._good:
+            raise OSError(str(self._error))
+        return self._good
 
-    def _look_up(self) -> Future[None]:
-        if self._lookup and not self._lookup.done():
-            return self._lookup
-        lookup: Future[None] = Future()
-        self._lookup, self._asked_at = lookup, monotonic()
+    def _resolve(self, flags: int) -> list[Any]:
+        return list(_native.sockets.getaddrinfo(self._host, self._port, 0, _native.sockets.SOCK_STREAM, 0, flags))
+
+    def _look_up(self) -> Signal:
+        if self._pending:
+            return self._pending
+        pending = self._pending = Signal()
+        self._asked_at = now()
 
         def ask() -> None:
             try:
-                found = socket.getaddrinfo(*split_address(self._address), type=socket.SOCK_STREAM)
-                self._good = [str(info[4][0]) for info in found]
-                lookup.set_result(None)
-            except Exception as error:
-                lookup.set_exception(error)
+                self._good = self._resolve(0)
+            except OSError as error:
+                self._error = error
+            self._loop.call(finish)
 
-        _background.in_thread(ask)
-        return lookup
+        def finish() -> None:
+            self._pending = None
+            pending.notify()
+
+        try:
+            _native.start_thread(ask, ())
+        except RuntimeError:  # the interpreter exits, or there are too many threads
+            ask()
+        return pending

@@ -1,19 +1,29 @@
-"""Tests against the cluster in LOCKSTEP_DATA, which e2e/clients_test.go starts."""
+"""Tests against the cluster in LOCKSTEP_DATA, which e2e/clients_test.go starts. docs/clients.md lists the cases."""
 
 from __future__ import annotations
 
 import asyncio
+import base64
+import contextvars
+import os
+import pickle
+import signal
 import subprocess
 import sys
 import tempfile
 import threading
 import time
+import traceback
 import unittest
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Any
 from unittest import mock
 
 import lockstep
-from lockstep import LockLost, NotAcquired, lock
+from lockstep import Deadlock, LockLost, NotAcquired, client, lock
 
 
 def command(*args: str) -> str:
@@ -22,10 +32,21 @@ def command(*args: str) -> str:
 
 def free(path: str) -> bool:
     try:
-        with lock(path, wait=0):
+        with lock(path, wait=0, detached=True):
             return True
     except NotAcquired:
         return False
+
+
+def eventually(condition: Callable[[], object]) -> None:
+    end = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < end
+        time.sleep(0.02)
+
+
+def suspended(seconds: float) -> Any:
+    return mock.patch("lockstep._clock._REAL", (time.monotonic, lambda: time.time() + seconds))
 
 
 class Locks(unittest.IsolatedAsyncioTestCase):
@@ -35,18 +56,18 @@ class Locks(unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self) -> None:
         asyncio.get_running_loop().set_debug(False)
 
-    def program(self, code: str) -> None:
+    def program(self, code: str, status: int = 0) -> None:
         ran = subprocess.run(
             [sys.executable, "-Wignore::DeprecationWarning", "-c", f"import lockstep, os, sys, threading\npath = {self.path!r}\n{code}"],
-            capture_output=True,
+            capture_output=True, timeout=60,
         )
-        self.assertEqual((ran.returncode, ran.stderr.decode()), (0, ""))
+        self.assertEqual((ran.returncode, ran.stderr.decode()), (status, ""))
 
     def test_exclusive(self) -> None:
         with lock(self.path) as first:
             for wait, reason in (0, "held"), (0.05, "timed_out"):
                 with self.assertRaises(NotAcquired) as refused:
-                    lock(self.path, wait=wait).acquire()
+                    lock(self.path, wait=wait, detached=True).acquire()
                 self.assertEqual(refused.exception.reason, reason)
         self.assertRaises(LockLost, first.check)
         self.assertEqual(first.remaining(), 0)
@@ -79,28 +100,319 @@ class Locks(unittest.IsolatedAsyncioTestCase):
                 print("default: a", line, sep="\n", file=file, flush=True)
                 lockstep.Client(config=file.name).config
 
+    def test_strict_options(self) -> None:
+        anything: Any = lock
+        for name, value in ("timeout", 1), ("wait", "5"), ("wait", True), ("shared", "no"), ("on_lost", asyncio.sleep), ("within", 1):
+            self.assertRaises(TypeError, anything, self.path, **{name: value})
+        self.assertRaises(TypeError, anything, self.path, 10)
+        self.assertRaises(TypeError, bool, lock(self.path))
+        self.assertRaises(ValueError, lock, self.path, wait=float("nan"))
+
     def test_threads(self) -> None:
-        inside = threading.Lock()
+        inside, shared = threading.Lock(), lock(self.path)
+
+        def step() -> None:
+            self.assertTrue(inside.acquire(blocking=False))
+            time.sleep(0.002)
+            inside.release()
 
         def work(_: int) -> None:
-            with lock(self.path):
-                self.assertTrue(inside.acquire(blocking=False))
-                time.sleep(0.002)
-                inside.release()
+            shared(step)()
+            with ExitStack() as stack:
+                stack.enter_context(shared)
+                step()
+            shared.acquire()
+            step()
+            shared.release()
 
         with ThreadPoolExecutor(8) as pool:
             list(pool.map(work, range(24)))
+            shared.acquire()
+            self.assertRaises(RuntimeError, pool.submit(shared.release).result)
+            self.assertIsNone(pool.submit(shared.try_acquire).result())
+            shared.release()
 
-    async def test_more_tasks_than_connect_at_once(self) -> None:
-        async def work() -> int:
-            async with lock(self.path) as grant:
-                return grant.token
+    def test_block_that_changes_its_thread(self) -> None:
+        shared = lock(self.path, of=2)
 
-        self.assertEqual(len(set(await asyncio.gather(*(work() for _ in range(40))))), 40)
+        def dependency() -> Iterator[lockstep.Grant]:  # as in FastAPI
+            with shared as grant:
+                yield grant
+
+        blocks = dependency(), dependency()
+        first, second = (contextvars.Context().run(block.__next__) for block in blocks)
+        list(blocks[0])
+        self.assertEqual((first.remaining() > 0, second.remaining() > 0), (False, True))
+        list(blocks[1])
+
+    async def test_many(self) -> None:
+        before, release = len(os.listdir("/dev/fd")), asyncio.Event()
+        tokens: list[int] = []
+
+        async def work(number: int) -> None:
+            async with own.lock(f"{self.path}/{number % 1000}") as grant:
+                tokens.append(grant.token)
+                await release.wait()
+
+        with lockstep.Client() as own, mock.patch("lockstep._acquire._FIRST_REPORT", 600):
+            tasks = asyncio.gather(*map(work, range(5500)))  # more wait than one session admits
+            while not tasks.done() and command("waiters", self.path).count(self.path) < 4500:
+                await asyncio.sleep(0.5)
+            self.assertEqual(len(tokens), 1000)
+            self.assertLessEqual(len(os.listdir("/dev/fd")) - before, 16)
+            release.set()
+            await tasks
+        self.assertEqual(len(set(tokens)), 5500)
+
+    async def test_decorator(self) -> None:
+        @lock(self.path + "/{number}")
+        def plain(number: int = 1) -> str:
+            return lockstep.current_grant().path
+
+        @lock(self.path)
+        async def coroutine() -> bool:
+            await asyncio.sleep(0)
+            return free(self.path)
+
+        self.assertEqual((plain(), plain(2), await coroutine()), (self.path + "/1", self.path + "/2", False))
+        self.assertRaises(TypeError, lock(self.path), lambda: (yield))
+        generator: Any = lambda: (yield)
+        self.assertRaises(TypeError, lock(self.path), contextmanager(generator))
+        self.assertRaises(TypeError, plain, object())
+        self.assertRaises(TypeError, lock("/{absent}"), plain)
+        self.assertRaises(TypeError, lock(self.path)(lambda: asyncio.sleep(0)))
+
+    def test_nested(self) -> None:
+        with lock(self.path):
+            with lock(self.path + "/mail", ttl=5, wait=5):
+                self.assertRaisesRegex(Deadlock, "would wait for itself", lock(self.path, wait=5).acquire)
+            self.assertRaises(Deadlock, asyncio.run, lock(self.path, wait=5).acquire_async())
+        with lock(self.path + "/mail"), lock(self.path, wait=5):
+            pass
+
+    def test_nested_ttl(self) -> None:
+        with lock(self.path, ttl=600), lock(self.path + "-2") as unrelated:
+            self.assertLess(unrelated.remaining(), 30)
+            self.assertRaisesRegex(lockstep.Refused, "margin", lock(self.path + "-2/a", ttl=60, margin=20).acquire)
+
+    async def test_calls_in_other_tasks(self) -> None:
+        shared = lock(self.path)
+        await asyncio.wait_for(shared.acquire_async(), 30)
+        await asyncio.shield(shared.release_async())
+        await shared.acquire_async()
+        asyncio.create_task(shared.release_async()).cancel()
+        eventually(lambda: free(self.path))
+
+    def test_exit_of_a_child(self) -> None:
+        self.program("import multiprocessing as m; kept = lockstep.lock(path); m.get_context('fork').Process(target=kept.acquire).start()")
+        self.assertTrue(free(self.path))
+
+    def test_reentrant(self) -> None:
+        shared = lock(self.path, reentrant=True)
+        with shared as outer:
+            with shared as inner:
+                self.assertEqual(inner.token, outer.token)
+            self.assertFalse(free(self.path))
+            outer.check()
+        self.assertTrue(free(self.path))
+
+    async def test_siblings(self) -> None:
+        inside: list[str] = []
+
+        async def work(path: str) -> None:
+            async with lock(self.path + path, within=outer, wait=30):
+                inside.append(path)
+                await asyncio.sleep(0.02)
+                self.assertEqual(inside, [path])
+                inside.clear()
+
+        async with lock(self.path) as outer:
+            await asyncio.gather(*map(work, ["/a", "/a/b", "/a", "/a/b/c"]))
+
+    async def test_blocking_the_holder(self) -> None:
+        grant = await asyncio.create_task(lock(self.path).acquire_async())
+        self.assertRaisesRegex(Deadlock, "async with", lock(self.path, wait=5).acquire)
+        await grant.release_async()
+
+    async def test_blocked_event_loop(self) -> None:
+        async with lock(self.path, ttl=3):
+            self.assertRaises(subprocess.CalledProcessError, command, "lock", self.path, "--wait=4s", "--", "true")
+
+    def test_deadlock(self) -> None:
+        both = threading.Barrier(2)
+
+        def transfer(first: str, second: str, outer: lockstep.Grant | None, beside: bool) -> None:
+            with lock(self.path + first, within=outer) as grant:
+                if beside:
+                    threading.Timer(1, lock(self.path + first + "-2", within=grant, detached=True).acquire().release).start()
+                both.wait()
+                with lock(self.path + second, wait=20):
+                    pass
+
+        def transfers(outer: lockstep.Grant | None = None, beside: bool = False) -> None:
+            with ThreadPoolExecutor() as pool:
+                results = pool.submit(transfer, "/a", "/b", outer, beside), pool.submit(transfer, "/b", "/a", outer, beside)
+            self.assertEqual({type(one.exception()) for one in results}, {Deadlock, type(None)})
+
+        transfers()
+        self.assertIn(self.path, command("deadlocks"))
+        transfers(beside=True)
+        with lock(self.path) as parent:
+            transfers(parent)
+
+    def test_reentry_after_a_loss(self) -> None:
+        outer = lock(self.path, hold=1).acquire()
+        lock(self.path, detached=True).acquire().release()
+        time.sleep(0.1)
+        self.assertRaises(LockLost, lock(self.path, reentrant=True).acquire)
+        self.assertRaises(LockLost, outer.release)
+        lock(self.path, reentrant=True).acquire().release()
+
+    def test_names_the_holder(self) -> None:
+        with lockstep.Client(label="importer") as own, own.lock(self.path), self.assertLogs("lockstep") as logs:
+            with mock.patch("lockstep._acquire._FIRST_REPORT", 0.1), ThreadPoolExecutor() as pool:
+                pool.submit(own.lock(self.path + "/below", wait=3).acquire)
+                eventually(lambda: logs.output)
+            self.assertRegex(logs.output[0], "still waiting .* held for .* by importer")
+            self.assertRaisesRegex(NotAcquired, "by importer", own.lock(self.path, wait=0, detached=True).acquire)
+
+    def test_hold(self) -> None:
+        first = lock(self.path, hold=1.5, detached=True).acquire()
+        first.extend(3)
+        self.assertGreater(first.remaining(), 1.5)
+        with self.assertRaisesRegex(LockLost, "longest hold"), lock(self.path, hold=2) as second:
+            self.assertEqual((first.lost.is_set(), first.remaining()), (True, 0))
+            self.assertTrue(second.lost.wait(30))
+
+    async def test_dropped(self) -> None:
+        with self.assertLogs("lockstep") as logs:
+            lock(self.path, margin=0.1).acquire()
+            eventually(lambda: logs.output and free(self.path))
+        self.assertIn("dropped", logs.output[0])
+        slip: Any = lock(self.path).acquire()
+        self.assertRaises(TypeError, pickle.dumps, slip)
+        with self.assertRaisesRegex(TypeError, "acquire_async"):
+            await slip
+        eventually(lambda: free(self.path))
+
+    def test_revocation(self) -> None:
+        told = []
+        grant = lock(self.path, margin=1, on_lost=lambda loss: told.append(str(loss))).acquire()
+        began = time.monotonic()
+        command("release", self.path, "--force", "--reason=maintenance")
+        self.assertGreater(time.monotonic() - began, 1)
+        self.assertEqual((grant.lost.is_set(), grant.remaining(), len(told)), (True, 0, 1))
+        self.assertIn("maintenance", told[0])
+        self.assertRaises(LockLost, grant.check)
+        self.assertRaises(LockLost, grant.release)
+
+    def test_close(self) -> None:
+        own = lockstep.Client()
+        grant = own.lock(self.path, margin=15).acquire()
+        with ThreadPoolExecutor() as pool:
+            waiter = pool.submit(own.lock(self.path).acquire)
+            eventually(lambda: client.explain(self.path).waiters)
+            closing = pool.submit(own.close)
+            self.assertRaises(lockstep.Closed, waiter.result)
+            self.assertTrue(grant.lost.wait(30))
+            time.sleep(0.3)
+            self.assertFalse(free(self.path) or closing.done())
+            self.assertRaises(LockLost, grant.release)
+        self.assertTrue(free(self.path))
+        self.assertRaises(lockstep.Closed, own.lock(self.path).acquire)
+
+    def test_sigterm(self) -> None:
+        self.program("""
+lockstep.client.close_on_sigterm()
+grant = lockstep.lock(path, margin=0.2).acquire()
+os.kill(os.getpid(), 15)
+threading.Event().wait()
+""", -signal.SIGTERM)
+        self.assertTrue(free(self.path))
+
+    async def test_election(self) -> None:
+        with client.observe(self.path) as leaders:
+            self.assertIsNone(next(leaders))
+            async with client.elect(self.path, "a") as term:
+                self.assertEqual((client.leader(self.path), next(client.observe(self.path))), (("a", term.token),) * 2)
+                term.set_value("b")
+            self.assertEqual([await leaders.__anext__() for _ in range(3)], [("a", term.token), ("b", term.token), None])
+
+    def test_values(self) -> None:
+        version = client.set_value(self.path + "/a", b"\xff", if_version=0)
+        self.assertRaises(lockstep.ValueChanged, client.set_value, self.path + "/a", "b", if_version=0)
+        self.assertEqual((client.get_value(self.path + "/a"), client.get_value(self.path)), ((b"\xff", version, 0), (b"", 0, 0)))
+        with lock(self.path) as grant:
+            self.assertRaises(NotAcquired, client.set_value, self.path, "b")
+            self.assertEqual(client.explain(self.path).holders[0].token, grant.token)
+            grant.set_value("c")
+        self.assertRaises(LockLost, grant.set_value, "d")
+        self.assertEqual(client.get_value(self.path).data, b"c")
+
+    def test_watch(self) -> None:
+        with lock(self.path + "/a"):
+            events = client.watch(self.path, recursive=True)
+            self.assertEqual([next(events).kind for _ in range(3)], ["reset", "listed", "current"])
+        self.assertEqual(next(events)[:2], ("grant_ended", self.path + "/a"))
+        threading.Timer(0.1, events.close).start()
+        self.assertEqual(list(events), [])
+        self.assertRaises(lockstep.Refused, next, client.watch("no/path"))
+
+    def test_lease(self) -> None:
+        lease = client.acquire_lease(self.path, ttl=4)
+        self.assertNotIn(lease.secret, repr(lease))
+        self.assertRaises(NotAcquired, client.acquire_lease, self.path, ttl=4)
+        self.program(f"""
+import unittest
+with lockstep.Client(ttl=3) as own, own.adopt({lease.secret!r}) as grant:
+    assert (grant.path, grant.token) == (path, {lease.token}) and not grant.lost.wait(4.5)
+    unittest.TestCase().assertRaises(lockstep.Deadlock, own.lock(path + "/a", wait=1).acquire)
+""")
+        self.assertTrue(free(self.path))
+        self.assertRaises(LockLost, client.adopt(lease.secret).acquire)
+
+    def test_certificates_as_text(self) -> None:
+        ca, cert, key = (Path(file).read_text() for file in (client.config.ca, client.config.cert, client.config.key))
+        with lockstep.Client(ca=ca.encode(), cert=cert, key=key.replace("\n", "\\n")) as own, own.lock(self.path):
+            self.assertNotIn(key.split()[3], repr(own.config))
+        for wrong in key[:-40], key.replace("\n", " "), key.partition("\n")[2], base64.b64encode(key.encode()).decode():
+            try:
+                lockstep.Client(ca=ca, cert=wrong, key=wrong).lock(self.path).acquire()
+                self.fail()
+            except lockstep.ConfigError:
+                self.assertNotIn(wrong[35:55], traceback.format_exc())
+
+    def test_fixture(self) -> None:
+        with lock(self.path):
+            self.program("""
+import lockstep.testing, logging
+logging.disable()
+with lockstep.testing.Cluster() as cluster:
+    grant = lockstep.lock(path, wait=0).acquire()
+    cluster.take_away(path)
+    assert grant.lost.is_set()
+assert not lockstep.lock(path).try_acquire() and not os.path.exists(cluster.data)
+""")
+
+    def test_stuck_background(self) -> None:
+        with lockstep.Client(ttl=3) as own:
+            grant, resume = own.lock(self.path).acquire(), threading.Event()
+            own._running().loop.call(resume.wait)
+            self.assertRaises(lockstep.Unavailable, own.lock(self.path + "-2", wait=0.1).acquire)
+            self.assertRaises(LockLost, grant.release)
+            resume.set()
+
+    def test_failed_background(self) -> None:
+        with lockstep.Client() as own, self.assertLogs("lockstep", "ERROR") as logs:
+            grant = own.lock(self.path).acquire()
+            own._running().loop.call(lambda: 1 / 0)
+            self.assertTrue(grant.lost.wait(10))
+            eventually(lambda: logs.output)
+            own.lock(self.path + "-2").acquire().release()
 
     def test_suspended_machine(self) -> None:
-        with self.assertRaises(LockLost), lock(self.path) as grant:
-            with mock.patch("time.time", return_value=time.time() + 60):
+        with self.assertRaises(LockLost), lockstep.Client().lock(self.path) as grant:
+            with suspended(60):
                 self.assertRaises(LockLost, grant.check)
             self.assertRaises(LockLost, grant.check)
             self.assertTrue(grant.lost.wait(30))
@@ -110,9 +422,8 @@ class Locks(unittest.IsolatedAsyncioTestCase):
         first = lock(self.path, ttl=600).acquire()
         with ThreadPoolExecutor() as pool:
             waiting = pool.submit(lock(self.path).acquire)
-            while self.path not in command("waiters", "/python"):
-                time.sleep(0.05)
-            with mock.patch("time.time", return_value=time.time() + 60):
+            eventually(lambda: client.explain(self.path).waiters)
+            with suspended(60):
                 first.release()
                 waiting.result().release()
 
@@ -125,7 +436,7 @@ class Locks(unittest.IsolatedAsyncioTestCase):
             async with lock(self.path, ttl=4):
                 command("release", self.path, "--force", "--now")
                 await asyncio.Event().wait()
-        self.assertEqual(lost.exception.reason, "lease_ended")
+        self.assertEqual(lost.exception.reason, "broken")
         await asyncio.sleep(0)  # the task goes on
 
     async def test_cancellation_releases(self) -> None:
@@ -143,7 +454,7 @@ class Locks(unittest.IsolatedAsyncioTestCase):
         self.assertTrue(free(self.path))
 
     def test_exit_releases(self) -> None:
-        self.program("lockstep.lock(path).acquire()")
+        self.program("grant = lockstep.lock(path).acquire()")
         self.assertTrue(free(self.path))
 
     def test_exit_spares_a_working_thread(self) -> None:
@@ -165,40 +476,41 @@ def rows():
 cycle = [rows()]
 cycle += next(cycle[0]), cycle
 del cycle
-lockstep._background.loop().call_soon_threadsafe(gc.collect)
-lockstep.lock(path).acquire()
+lockstep.client._running().loop.call(gc.collect)
+lockstep.lock(path, wait=1).acquire().release()
 """)
 
     def test_last_good_addresses_outlive_the_dns(self) -> None:
         self.program("""
-import socket, time
-from lockstep._names import Name
-server, real = socket.create_server(("127.0.0.1", 0)), socket.getaddrinfo
-def dns(answer):
-    socket.getaddrinfo = lambda host, *args, **options: real(answer() if host == "n1.test" else host, *args, **options)
+import _socket, time
+real, port = _socket.getaddrinfo, lockstep.client.config.endpoints[0].rpartition(":")[2]
 def fail():
-    raise socket.gaierror()
-dns(lambda: "127.0.0.1")
-name = Name(f"n1.test:{server.getsockname()[1]}")
-name.prefetch()
-name._lookup.result()
-for answer in fail, lambda: time.sleep(30) or os._exit(1):
-    dns(answer)
-    name.dial(10).close()
+    raise _socket.gaierror()
+own = lockstep.Client(endpoints=["n1.test:" + port], only_endpoints=True, timeout=5)
+for ttl, answer in enumerate([lambda: lockstep.client.config.endpoints[0].rpartition(":")[0], fail, lambda: time.sleep(30)], 10):
+    _socket.getaddrinfo = lambda host, *args: real(host if args[-1] else answer(), *args)
+    own.lock(path, ttl=ttl).acquire().release()
+    own._running().loop.call(own._running().link._node.close_idle)
 """)
 
     def test_fork(self) -> None:
-        self.program("""
-with lockstep.lock(path) as grant:
-    if os.fork() == 0:
-        with lockstep.lock(path + "-child"):
-            sys.exit(grant.remaining() > 0)
-    assert os.wait()[1] == 0
-    try:
-        lockstep.lock(path, wait=0).acquire()
-        sys.exit("the child has released the lock of its parent")
-    except lockstep.NotAcquired:
-        pass
+        # Without Python's hooks, the background thread must not be waiting for the GIL at the fork.
+        for fork, hooks in ("os.fork", True), ("ctypes.PyDLL(None).fork", False):
+            self.program(f"""
+import ctypes, time
+told = threading.Event()
+with lockstep.lock(path, on_lost=lambda _: told.set()) as grant:
+    parked = threading.Event()
+    lockstep.client._running().loop.call(parked.wait)
+    time.sleep(0.2)
+    if {fork}() == 0:
+        assert not {hooks} or told.wait(10)
+        assert grant.lost.is_set() and told.wait(10) and not grant.remaining()
+        with lockstep.lock(path + "-child", wait=10):
+            sys.exit()
+    parked.set()
+    assert os.wait()[1] == 0 and not told.is_set()
+    assert not lockstep.lock(path, detached=True).try_acquire(), "the child has released the lock of its parent"
 """)
 
 

@@ -6,6 +6,7 @@ import json
 import os
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 
@@ -65,13 +66,64 @@ def wait(path: str, timeout: str) -> None:
     lockstep.Client(timeout=float(timeout)).lock(path).acquire().release()
 
 
+def queue(path: str) -> None:
+    """Waits ten times at once for a lock."""
+    work = lockstep.lock(path, ttl=4)(lambda _: lockstep.current_grant().check())
+    with ThreadPoolExecutor(10) as pool:
+        list(pool.map(work, range(10)))
+
+
+def churn(path: str) -> None:
+    """Takes locks in many ways and gives up many requests. Then it keeps its session until a line arrives."""
+    inside = 0
+
+    async def step(number: int) -> None:
+        nonlocal inside
+        paths = [path + "/a", path + "/b"][: 1 + number % 2]
+        async with lockstep.lock(*paths, hold=600 if number % 3 else None, value="" if number % 5 else "mine"):
+            inside += 1
+            try:
+                await asyncio.sleep(0.002)
+                assert inside == 1
+            finally:
+                inside -= 1
+
+    async def work(impatient: bool) -> None:
+        for number in range(30):
+            with suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(step(number), number / 200 if impatient else None)
+
+    async def main() -> None:
+        await asyncio.gather(*map(work, [False, True] * 4))
+
+    asyncio.run(main())
+    print("done")
+    input()
+
+
+def observe(path: str) -> None:
+    """Prints the leaders of an election."""
+    for leader in lockstep.client.observe(path):
+        print("leader", leader.name if leader else "none")
+
+
+def pairs(path: str) -> None:
+    """Takes and frees a lock as often as each line says."""
+    for line in sys.stdin:
+        for _ in range(int(line)):
+            with lockstep.lock(path):
+                pass
+        print("done")
+
+
 def find(cases: str) -> None:
     """Prints the configuration of each case."""
     for case in json.loads(Path(cases).read_bytes()):
         os.environ.update(case["env"])
         os.chdir(case["dir"])
         try:
-            print(json.dumps(dataclasses.asdict(lockstep.Client(**case["options"]).config)))
+            config = dataclasses.asdict(lockstep.Client(**case["options"]).config)
+            print(json.dumps({name.replace("_", ""): value for name, value in config.items()}))
         except lockstep.ConfigError as error:
             print(json.dumps({"error": str(error)}))
 

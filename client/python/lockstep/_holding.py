@@ -1,0 +1,71 @@
+"""What the client knows of one request for locks in the service, and of its grants."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from typing import NamedTuple
+
+from ._clock import Span
+from ._errors import Error
+from ._http import Json
+from ._loop import Signal
+
+
+class Fence(NamedTuple):
+    """The fencing token of one lock, and the highest token that it excludes."""
+
+    token: int
+    floor: int
+
+
+class Holding:
+    """Only the background thread changes it. Reentrant claims share one."""
+
+    def __init__(self, paths: tuple[str, ...], owner: int, validity: Callable[[], float]) -> None:
+        self.paths, self.owner, self.validity = paths, owner, validity
+        self.users = 1
+        self.changed = Signal()
+        self.sequence = 0
+        self.sent = Span()
+        self.wait_until = 0.0
+        self.queued = False
+        self.settled = False
+        """The request will get no further grant. If it lacks some and has no error, it should be made again."""
+        self.error: Error | None = None
+        self.fences: dict[str, Fence] = {}
+        self.hold: Span | None = None
+        self.must_stop: tuple[str, str] | None = None
+        """Why the service has ended a grant or wants it back, as a sentence and as a word."""
+        self.ended = False
+
+    def hold_left(self) -> float:
+        return self.hold.left() if self.hold else math.inf
+
+    def left(self) -> float:
+        left = min(self.validity(), self.hold_left())
+        return 0.0 if self.ended else left  # in this order: a heartbeat counts only after the ends before it
+
+    def add(self, grant: Json) -> Fence:
+        fence = self.fences[grant["path"]] = Fence(int(grant["token"]), int(grant.get("floor", 0)))
+        return fence
+
+    def settle(self, error: Error | None) -> None:
+        if not self.settled:
+            self.settled, self.error = True, error
+            self.changed.notify()
+
+    def reject(self, error: Error) -> None:
+        """Lets a waiting caller fail, although the outcome of its request is open."""
+        if not self.settled:
+            self.error = error
+            self.changed.notify()
+
+    def revoke(self, why: str) -> None:
+        self.must_stop = self.must_stop or (why, "revoked")
+        self.changed.notify()
+
+    def end(self, why: str, reason: str) -> None:
+        self.must_stop = self.must_stop or (why, reason)
+        self.ended = True
+        self.changed.notify()

@@ -1,0 +1,167 @@
+"""How the program waits for the background thread, and is called from it: in threads, asyncio, gevent and eventlet."""
+
+from __future__ import annotations
+
+import logging
+import os
+import sys
+import threading
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from . import _native
+
+Function = Callable[[], object]
+
+logger = logging.getLogger("lockstep")
+
+
+class Host:
+    """Plain threads."""
+
+    def event(self) -> tuple[Callable[[float], object], Function]:
+        """Returns a function that waits for up to some seconds, and one with which any thread ends that wait."""
+        mutex = _native.allocate_lock()
+        mutex.acquire()
+
+        def wake() -> None:
+            with suppress(RuntimeError):  # for the second time
+                mutex.release()
+
+        return partial(mutex.acquire, True), wake
+
+    def spawn(self, function: Function) -> None:
+        """Runs code of the program, which must never delay a heartbeat. Any thread may call it."""
+        try:
+            threading.Thread(target=function, name="lockstep", daemon=True).start()
+        except RuntimeError:  # the interpreter exits, or there are too many threads
+            function()
+
+    def log(self, level: int, message: str) -> None:
+        if level >= logger.getEffectiveLevel():  # isEnabledFor takes a mutex, which may be a green one
+            self.spawn(partial(logger.log, level, "%s", message))
+
+
+class _Gevent(Host):
+    def __init__(self) -> None:
+        self._gevent = __import__("gevent.event")
+        self._call = self._gevent.get_hub().loop.run_callback_threadsafe
+
+    def event(self) -> tuple[Callable[[float], object], Function]:
+        event = self._gevent.event.Event()
+        return event.wait, partial(self._call, event.set)
+
+    def spawn(self, function: Function) -> None:
+        self._call(self._gevent.spawn, function)
+
+
+class _Eventlet(Host):
+    """eventlet cannot be called from another thread, so a green thread receives the calls."""
+
+    def __init__(self) -> None:
+        self._eventlet: Any = sys.modules["eventlet"]
+        self.pid = os.getpid()
+        self._calls: deque[Function] = deque()
+        self._in, self._out = _native.socket_pair()
+        self._eventlet.spawn_n(self._receive)
+
+    def _receive(self) -> None:
+        self._eventlet.hubs.notify_opened(self._in.fileno())
+        self._eventlet.hubs.trampoline(self._in, read=True)
+        while self.pid == os.getpid():
+            with suppress(BlockingIOError):
+                self._in.recv(4096)
+            while self._calls:
+                self._eventlet.spawn_n(self._calls.popleft())
+            self._eventlet.hubs.trampoline(self._in, read=True)
+
+    def event(self) -> tuple[Callable[[float], object], Function]:
+        event = self._eventlet.Event()
+        return event.wait, partial(self.spawn, lambda: event.ready() or event.send())
+
+    def spawn(self, function: Function) -> None:
+        if self.pid != os.getpid():
+            self._eventlet.spawn_n(function)
+            return
+        self._calls.append(function)
+        with suppress(BlockingIOError):
+            self._out.send(b"!")
+
+
+THREADS = Host()
+
+
+def current_host() -> Host:
+    modules = sys.modules
+    if "greenlet" not in modules:
+        return THREADS
+    current = modules["greenlet"].getcurrent()
+    gevent, monkey, eventlet = modules.get("gevent"), modules.get("gevent.monkey"), modules.get("eventlet")
+    if gevent and (isinstance(current, gevent.Greenlet) or monkey and monkey.is_module_patched("socket")):
+        return THREADS if current is gevent.get_hub() else _Gevent()  # a hub, which runs signal handlers, cannot yield
+    if eventlet and (isinstance(current, eventlet.greenthread.GreenThread) or eventlet.patcher.already_patched):
+        hub = eventlet.hubs.get_hub()
+        host: _Eventlet | None = getattr(hub, "lockstep_host", None)
+        if not host or host.pid != os.getpid():
+            host = hub.lockstep_host = _Eventlet()
+        return THREADS if current is hub.greenlet else host
+    return THREADS
+
+
+def current_task() -> Any:
+    asyncio = sys.modules.get("asyncio")
+    try:
+        return asyncio and asyncio.current_task()
+    except (RuntimeError, AttributeError):  # this thread runs no loop; another one may be importing asyncio
+        return None
+
+
+class Latch:
+    """Is set once. Any thread may set it or wait for it."""
+
+    def __init__(self) -> None:
+        self.is_set = False
+        self._listeners: dict[Function, None] = {}
+
+    def set(self) -> None:
+        self.is_set = True
+        for listener in self._listeners.copy():
+            listener()
+
+    def listen(self, listener: Function) -> None:
+        """The listener must not block, and may be called twice."""
+        self._listeners[listener] = None
+        if self.is_set:
+            listener()
+
+    def wait(self, seconds: float, host: Host | None = None) -> bool:
+        if self.is_set:
+            return True
+        wait, wake = (host or current_host()).event()
+        try:
+            self.listen(wake)
+            wait(max(seconds, 0))
+        finally:
+            self._listeners.pop(wake, None)
+        return self.is_set
+
+    async def wait_async(self, seconds: float) -> bool:
+        import asyncio  # it imports ssl, which gevent wants to patch first
+
+        loop, event = asyncio.get_running_loop(), asyncio.Event()
+
+        def wake() -> None:
+            with suppress(RuntimeError):  # the loop is closed
+                loop.call_soon_threadsafe(event.set)
+
+        timer = loop.call_later(seconds, event.set)
+        try:
+            self.listen(wake)
+            await event.wait()
+        finally:
+            timer.cancel()
+            self._listeners.pop(wake, None)
+        return self.is_set

@@ -1,0 +1,253 @@
+"""Sends requests to one node, if possible the leader, and looks for another one when that fails or is silent."""
+
+from __future__ import annotations
+
+import logging
+import math
+import random
+from collections.abc import Callable
+
+from ._clock import now
+from ._config import Config
+from ._errors import ConfigError, Denied, Error, Unavailable
+from ._http import Connection, Json
+from ._loop import Loop, Semaphore, Signal, sleep
+from ._names import Name
+from ._tls import Certificates
+
+RPC_TIMEOUT = 3.0  # a node itself retries for 2 s
+CONNECTIONS = 6
+"""Requests share so many connections. Heartbeats and streams do not wait for them."""
+SUSPECT_AFTER = 0.75
+_PROBE_EVERY = 0.2
+_HEAD_START = 0.1
+_STATUS_LASTS = 30.0
+_IDLE_LASTS = 20.0
+
+_random = random.Random()  # the program may have seeded the global one
+
+
+class _Node:
+    def __init__(self, loop: Loop, address: str) -> None:
+        self.address, self.name = address, Name(loop, address)
+        self.idle: list[Connection] = []
+        self.busy: set[Connection] = set()
+        self.failure: Exception | None = None
+        self.probing = False
+        self.probed_at = self.answered_at = -math.inf
+        self.leads_in = 0  # the term in which it last said that it leads, or 0
+
+    def close_idle(self) -> None:
+        while self.idle:
+            self.idle.pop().close()
+
+
+class Link:
+    """Only `describe` is for other threads."""
+
+    def __init__(self, loop: Loop, config: Config, certificates: Certificates, log: Callable[[int, str], None]) -> None:
+        self.loop, self.log = loop, log
+        self._config, self._certificates = config, certificates
+        self._nodes = {address: _Node(loop, address) for address in config.endpoints}
+        self._node: _Node | None = None
+        self._moved = Signal()
+        self._slots = Semaphore(CONNECTIONS)
+        self._searching = False
+        self.answered_at = -math.inf
+        """When a node last said that the cluster has a quorum."""
+        self.epoch = ""
+
+    def describe(self) -> str:
+        failures = "; ".join(f"{node.address}: {node.failure}" for node in self._nodes.values() if node.failure)
+        return f"no node has served the request; see `lockstep status`: {failures or 'no answer in time'}"
+
+    async def call(self, method: str, request: Json, wanted: Callable[[], bool], headers: str = "") -> Json:
+        """Repeats a request until it is answered or refused. It raises Unavailable once the answer is no longer wanted."""
+        tries = 0
+        while True:
+            async with self._slots:
+                if not wanted():
+                    raise Unavailable(self.describe())
+                try:
+                    return await self.attempt(method, request, headers)
+                except Unavailable:
+                    tries += 1
+            await self.back_off(tries)
+
+    async def back_off(self, tries: int) -> None:
+        await self._moved.wait(min(0.01 * tries * tries, 0.3) * _random.uniform(0.5, 1))
+
+    async def attempt(self, method: str, request: Json, headers: str = "", timeout: float = RPC_TIMEOUT) -> Json:
+        """Sends a request once."""
+        node = await self._choose()
+        connection = self._take(node, timeout)
+        try:
+            await self._open(node, connection)
+            answer = await connection.post(method, request, headers)
+            node.failure = None
+            return answer
+        except (OSError, ValueError, Unavailable) as error:
+            raise self._failed(node, error) from None
+        finally:
+            self._put_back(node, connection)
+
+    async def stream(self, method: str, request: Json, headers: str, timeout: float) -> Stream:
+        """Opens a stream, which fails after `timeout` seconds without a message."""
+        node = await self._choose()
+        connection = self._take(node, timeout)
+        stream = Stream(connection, lambda error: self._failed(node, error), lambda: self._put_back(node, connection))
+        try:
+            await self._open(node, connection)
+            await connection.begin_stream(method, request, headers)
+            return stream
+        except (OSError, ValueError, Error) as error:
+            raise stream.fail(error) from None
+
+    async def _choose(self) -> _Node:
+        if not self._node or now() - self._node.probed_at > _STATUS_LASTS:
+            self._search()
+        while not self._node and (self._searching or any(node.probing for node in self._nodes.values())):
+            await self._moved.wait(_HEAD_START)
+        if not self._node:
+            raise self._diagnosis()
+        return self._node
+
+    def _diagnosis(self) -> Error:
+        """Tells wrong credentials, which no retry mends, from an outage."""
+        nodes, ssl = self._nodes.values(), self._certificates.ssl
+        for node in nodes:
+            if isinstance(node.failure, Denied) and not self._node:
+                return Denied(str(node.failure), node.failure.reason)
+        for node in nodes:
+            alert = isinstance(node.failure, ssl.SSLError) and "ALERT" in str(node.failure)
+            if not alert and not isinstance(node.failure, (ConfigError, ssl.SSLCertVerificationError)):
+                return Unavailable(self.describe())
+        return ConfigError("check the endpoints and the certificates: " + "; ".join(f"{node.address}: {node.failure}" for node in nodes))
+
+    def _take(self, node: _Node, timeout: float) -> Connection:
+        while node.idle and now() - node.idle[0].used_at > _IDLE_LASTS:
+            node.idle.pop(0).close()
+        connection = node.idle.pop() if node.idle else Connection(self.loop, self._config, self._certificates)
+        node.busy.add(connection)
+        # Silence is usual for a request with a long timeout, such as a watch.
+        patience = SUSPECT_AFTER if timeout <= RPC_TIMEOUT else 2.0
+
+        def on_silence(seconds: float) -> None:
+            if node is self._node and min(seconds, now() - node.answered_at) >= patience:
+                self._search()
+
+        connection.timeout, connection.on_silence = timeout, on_silence
+        return connection
+
+    async def _open(self, node: _Node, connection: Connection) -> None:
+        if not connection.reusable:
+            await connection.open(node.name)
+
+    def _put_back(self, node: _Node, connection: Connection) -> None:
+        node.busy.discard(connection)
+        if connection.reusable and len(node.idle) <= CONNECTIONS:
+            connection.used_at = now()
+            node.idle.append(connection)
+        else:
+            connection.close()
+
+    def _failed(self, node: _Node, error: Exception) -> Error:
+        if node is self._node:
+            node.failure = error
+            if not _is_busy(error):  # a search would use up the quota, too
+                node.close_idle()  # behind a balancer, new connections may reach another node
+                self._search()
+        return self._diagnosis()
+
+    def _search(self) -> None:
+        if not self._searching:
+            self.loop.spawn(self._ask_around())
+
+    async def _ask_around(self) -> None:
+        """Asks the current node whether it leads, and all others unless it says so at once. Requests go on meanwhile."""
+        self._searching, began = True, now()
+        self.loop.spawn(self._probe(self._node or next(iter(self._nodes.values()))))
+        await sleep(_HEAD_START)
+        if not (self._node and self._node.leads_in and self._node.answered_at > began):
+            for node in self._nodes.values():
+                self.loop.spawn(self._probe(node))
+        self._searching = False
+
+    async def _probe(self, node: _Node) -> None:
+        if node.probing or now() - node.probed_at < _PROBE_EVERY:
+            return
+        node.probing, node.probed_at = True, now()
+        try:
+            await self._learn(node, await self._status(node))
+        except (OSError, ValueError, Error) as error:
+            node.failure = error
+            if _is_busy(error) and self._node and self._node.failure and not _is_busy(self._node.failure):
+                self._move(node)  # a principal beyond its quota may still send heartbeats and releases
+        node.probing = False
+
+    async def _status(self, node: _Node) -> Json:
+        connection = self._take(node, RPC_TIMEOUT)
+        try:
+            await self._open(node, connection)
+            status: Json = (await connection.post("ClusterService/GetStatus", {}, "")).get("status", {})
+        finally:
+            self._put_back(node, connection)
+        if self._config.cluster not in ("", status.get("cluster")):
+            raise ConfigError(f"the node belongs to cluster {status.get('cluster')}, not to {self._config.cluster}")
+        return status
+
+    async def _learn(self, node: _Node, status: Json) -> None:
+        node.answered_at, node.leads_in = now(), int(status.get("term", 0)) if status.get("serving") else 0
+        node.failure = None if status.get("quorum") else Unavailable("the node reaches no majority of the cluster")
+        if not node.failure:
+            self.answered_at, self.epoch = now(), f"{status.get('clusterId')}/{status.get('epoch')}"
+        if status.get("members") and not self._config.only_endpoints:
+            addresses = (*self._config.endpoints, *(member["address"] for member in status["members"]))
+            self._nodes = {address: self._nodes.get(address) or _Node(self.loop, address) for address in addresses}
+        for known in self._nodes.values():
+            known.name.prefetch()
+        leader = self._nodes.get(status.get("leader", {}).get("address"))
+        if leader and not node.leads_in:
+            self.loop.spawn(self._probe(leader))
+            await sleep(_HEAD_START)
+        current = self._node
+        if not current or node.leads_in > current.leads_in or (current.failure and not _is_busy(current.failure) and not node.failure):
+            self._move(node)
+
+    def _move(self, node: _Node) -> None:
+        old, self._node = self._node, node
+        if old:
+            old.close_idle()
+            for connection in old.busy:
+                connection.close()
+        self.log(logging.INFO if old else logging.DEBUG, f"using the node at {node.address}")
+        self._moved.notify()
+
+
+class Stream:
+    """The messages that answer one request. It is closed after an error."""
+
+    def __init__(self, connection: Connection, failed: Callable[[Exception], Error], close: Callable[[], None]) -> None:
+        self._connection, self._failed, self._close = connection, failed, close
+        self._open = True
+
+    async def next(self) -> Json:
+        try:
+            return await self._connection.next_message()
+        except (OSError, ValueError, Error) as error:
+            raise self.fail(error) from None
+
+    def fail(self, error: Exception) -> Error:
+        if not self._open:
+            return Unavailable("the stream is closed")
+        self.close()
+        return error if isinstance(error, Error) and not isinstance(error, Unavailable) else self._failed(error)
+
+    def close(self) -> None:
+        if self._open:
+            self._open = False
+            self._close()
+
+
+def _is_busy(error: BaseException) -> bool:
+    return isinstance(error, Unavailable) and error.reason == "busy"

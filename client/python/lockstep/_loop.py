@@ -1,0 +1,190 @@
+"""The background thread of a client, which does all I/O.
+
+It runs coroutines without asyncio, because asyncio is built on modules that gevent and eventlet patch, and notices neither a fork nor
+who else uses the thread. Other threads take no mutex to reach it, so finalizers and signal handlers may do that.
+"""
+
+from __future__ import annotations
+
+import heapq
+import itertools
+import math
+import select
+import types
+from collections import deque
+from collections.abc import Callable, Coroutine, Generator
+from contextlib import suppress
+from typing import Any
+
+from . import _native
+from ._clock import now
+
+Task = Coroutine[Any, Any, object]
+
+_MAX_TASKS_PER_ROUND = 200  # a burst of requests must not delay the answer to a heartbeat
+
+
+class _Wait:
+    __slots__ = ("loop", "task")
+    loop: Loop
+    task: Task | None
+
+    def resume(self, notified: bool) -> None:
+        task, self.task = self.task, None
+        if task:
+            self.loop.ready.append((task, notified))
+
+
+class Signal:
+    """A condition variable for the coroutines of one loop."""
+
+    def __init__(self) -> None:
+        self._waits: dict[_Wait, None] = {}
+
+    @types.coroutine
+    def wait(self, seconds: float = math.inf) -> Generator[Any, bool, bool]:
+        """Returns False if the time ends first."""
+        wait = _Wait()
+        self._waits[wait] = None
+        notified = yield wait, seconds
+        self._waits.pop(wait, None)
+        return notified
+
+    def notify(self) -> None:
+        waits, self._waits = self._waits, {}
+        for wait in waits:
+            wait.resume(True)
+
+
+async def sleep(seconds: float) -> None:
+    await Signal().wait(seconds)
+
+
+class Semaphore:
+    """Admits coroutines in the order of their arrival."""
+
+    def __init__(self, size: int) -> None:
+        self._free = size
+        self._queue: deque[Signal] = deque()
+
+    async def __aenter__(self) -> None:
+        if self._free:
+            self._free -= 1
+            return
+        self._queue.append(Signal())
+        await self._queue[-1].wait()
+
+    async def __aexit__(self, *_: object) -> None:
+        if self._queue:
+            self._queue.popleft().notify()
+        else:
+            self._free += 1
+
+
+class Loop:
+    """Only `start`, `call` and `is_current` are for other threads."""
+
+    def __init__(self) -> None:
+        self.ready: deque[tuple[Task, bool]] = deque()
+        self._calls: deque[Callable[[], object]] = deque()
+        self._timers: list[tuple[float, int, _Wait]] = []
+        self._numbers = itertools.count()
+        self._polled: dict[int, tuple[bool, Signal]] = {}
+        self._wake_in, self._wake_out = _native.socket_pair()
+        self.sockets = {self._wake_in, self._wake_out}
+        self._thread = None
+        self._polling = self.stopped = False
+
+    def start(self, on_end: Callable[[BaseException | None], None]) -> None:
+        """Starts the thread. Its last act is to call on_end, with the exception if a bug has ended it."""
+
+        def run() -> None:
+            self._thread, bug = _native.thread_id(), None
+            try:
+                self.spawn(self._read_wakeups())
+                while not self.stopped:
+                    self._round()
+            except BaseException as error:
+                bug = error
+            self.stopped = True
+            for sock in self.sockets:
+                sock.close()
+            self._thread = None
+            on_end(bug)
+
+        _native.start_thread(run, ())
+
+    def is_current(self) -> bool:
+        return bool(self._thread == _native.thread_id())
+
+    def call(self, function: Callable[[], object]) -> None:
+        self._calls.append(function)
+        if self._polling and not self.stopped:
+            self._polling = False
+            with suppress(OSError):  # it is awake, or has ended
+                self._wake_out.send(b"!")
+
+    def spawn(self, task: Task, value: bool | None = None) -> None:
+        """Runs a coroutine up to its next wait."""
+        try:
+            wait, seconds = task.send(value)
+        except StopIteration:
+            return
+        wait.loop, wait.task = self, task
+        if seconds < math.inf:
+            heapq.heappush(self._timers, (now() + seconds, next(self._numbers), wait))
+
+    async def until_ready(self, sock: Any, seconds: float, *, write: bool = False) -> bool:
+        """Returns True when the socket is ready or closed, and False if the time ends first."""
+        fd, signal = sock.fileno(), Signal()
+        if fd < 0:
+            return True
+        entry = self._polled[fd] = write, signal
+        ready = await signal.wait(seconds)
+        if self._polled.get(fd) is entry:
+            del self._polled[fd]
+        return ready
+
+    def close(self, sock: Any) -> None:
+        if sock in self.sockets:
+            self._notify(sock.fileno())
+            self.sockets.remove(sock)
+            sock.close()
+
+    def _notify(self, fd: int) -> None:
+        if entry := self._polled.pop(fd, None):
+            entry[1].notify()
+
+    async def _read_wakeups(self) -> None:
+        while True:
+            await self.until_ready(self._wake_in, math.inf)
+            self._wake_in.recv(4096)
+
+    def _round(self) -> None:
+        timers = self._timers
+        while timers and not timers[0][2].task:
+            heapq.heappop(timers)
+        self._polling = True  # before the look at the calls, so that none is missed
+        began = now()
+        seconds = 0.0 if self._calls or self.ready else max(timers[0][0] - began, 0.0) if timers else None
+        for fd in self._poll(seconds):
+            self._notify(fd)
+        self._polling = False
+        # Only what was due before the poll: after a pause of this thread, the answers that have arrived count before the timeouts.
+        while timers and timers[0][0] <= began:
+            heapq.heappop(timers)[2].resume(False)
+        for _ in range(min(len(self._calls), _MAX_TASKS_PER_ROUND)):
+            self._calls.popleft()()
+        for _ in range(_MAX_TASKS_PER_ROUND):
+            if not self.ready:
+                break
+            self.spawn(*self.ready.popleft())
+
+    def _poll(self, seconds: float | None) -> list[int]:
+        if not _native.poll:
+            writers = [fd for fd, (write, _) in self._polled.items() if write]
+            return sum(_native.select(self._polled.keys() - writers, writers, writers, seconds), [])
+        poller = _native.poll()
+        for fd, (write, _) in self._polled.items():
+            poller.register(fd, select.POLLOUT if write else select.POLLIN)
+        return [fd for fd, _ in poller.poll(None if seconds is None else min(seconds, 3600) * 1000)]

@@ -1,0 +1,32 @@
+"""Threads and polling as the system has them, whether gevent or eventlet patches the standard library before this import or after."""
+
+import importlib
+import sys
+from typing import Any
+
+
+def _original(module: str, name: str) -> Any:
+    gevent, eventlet = sys.modules.get("gevent.monkey"), sys.modules.get("eventlet.patcher")
+    try:
+        if eventlet and eventlet.already_patched:
+            return getattr(eventlet.original(module), name)
+        return gevent.get_original(module, name) if gevent else getattr(importlib.import_module(module), name)
+    except AttributeError:  # Windows has no poll
+        return None
+
+
+start_thread = _original("_thread", "start_new_thread")
+allocate_lock = _original("_thread", "allocate_lock")
+thread_id = _original("_thread", "get_ident")
+poll = _original("select", "poll")
+select = _original("select", "select")
+# Neither library patches the module below `socket`.
+sockets: Any = importlib.import_module("_socket")
+
+
+def socket_pair() -> Any:
+    """Returns two connected sockets that never block."""
+    pair = (sockets if hasattr(sockets, "socketpair") else importlib.import_module("socket")).socketpair()
+    for end in pair:
+        end.setblocking(False)
+    return pair

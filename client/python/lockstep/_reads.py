@@ -1,0 +1,101 @@
+"""Values, holders and waiters."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Callable
+from typing import NamedTuple
+
+from ._clock import now
+from ._http import Json
+from ._link import Link
+from ._session import Session
+
+
+class Value(NamedTuple):
+    """What a lock stores. Without a value, `data` is empty and `version` is 0."""
+
+    data: bytes
+    version: int
+    token: int
+    """The token of the grant with which the value ends, or 0 if it stays."""
+
+
+class Leader(NamedTuple):
+    """The winner of an election. Each later leader has a higher token."""
+
+    name: str
+    token: int
+
+
+class Party(NamedTuple):
+    """A holder or a waiter."""
+
+    label: str
+    principal: str
+    mode: str
+    seconds: float
+    """For how long it has held the lock, or waited."""
+    token: int
+    """0 for a waiter."""
+
+
+class LockState(NamedTuple):
+    """A lock at one moment. The waiters are the first 100, in the order in which they will be served."""
+
+    holders: list[Party]
+    waiters: list[Party]
+    value: Value
+
+
+def value_of(message: Json) -> Value:
+    value = message.get("value", {})
+    return Value(base64.b64decode(value.get("data", "")), int(value.get("version", 0)), int(value.get("grant", 0)))
+
+
+def leader_of(value: Value) -> Leader | None:
+    return Leader(value.data.decode(errors="replace"), value.token) if value.token else None
+
+
+def _party(explanation: Json, sessions: dict[str, Json], of: Json) -> Party:
+    session = sessions.get(of.get("session", ""), {})
+    seconds = max(int(explanation["lock"].get("nowNs", 0)) - int(of.get("sinceNs", 0)), 0) / 1e9
+    return Party(session.get("label", ""), session.get("principal", ""), of["mode"][5:].lower(), seconds, int(of.get("token", 0)))
+
+
+async def _explain(link: Link, path: str, limit: int, wanted: Callable[[], bool]) -> tuple[Json, Callable[[Json], Party]]:
+    found = (await link.call("LockService/Explain", {"path": path, "limit": limit}, wanted))["explanation"]
+    sessions = {session["session"]: session for session in found.get("sessions", ())}
+    return found, lambda of: _party(found, sessions, of)
+
+
+async def explain(link: Link, path: str, wanted: Callable[[], bool]) -> LockState:
+    found, party = await _explain(link, path, 100, wanted)
+    waiters = [party(one["waiter"]) for one in found.get("waiters", ())]
+    return LockState([party(grant) for grant in found["lock"].get("holders", ())], waiters, value_of(found["lock"]))
+
+
+async def name_holders(link: Link, paths: tuple[str, ...], wanted: Callable[[], bool]) -> str:
+    """Returns a clause about the first holder that is in the way, or nothing."""
+    for path in (*paths[:4], paths[0].rpartition("/")[0]):
+        found, party = await _explain(link, path, 1, wanted)
+        obstacles = [one for waiter in found.get("waiters", ()) for one in waiter.get("inTheWay", ())]
+        for grant in (*found["lock"].get("holders", ()), *(one["holder"] for one in obstacles if "holder" in one)):
+            holder = party(grant)
+            return f"; {grant.get('path', path)} has been held for {holder.seconds:.0f} s by {holder.label or 'a process that has ended'}"
+    return ""
+
+
+async def get_value(link: Link, path: str, wanted: Callable[[], bool]) -> Value:
+    locks = (await link.call("LockService/ListLocks", {"prefix": path, "limit": 1}, wanted))["lockList"].get("locks", ())
+    return value_of(locks[0] if locks and locks[0]["path"] == path else {})
+
+
+async def set_value(session: Session, path: str, data: bytes, conditions: Json, wanted: Callable[[], bool]) -> int:
+    body = {"path": path, "data": base64.b64encode(data).decode(), **conditions}
+    session.writing += 1
+    try:
+        return int((await session.send("LockService/SetValue", body, wanted))["valueSet"].get("version", 0))
+    finally:
+        session.writing -= 1
+        session.idle_since = now()

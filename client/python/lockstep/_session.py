@@ -1,0 +1,359 @@
+"""One session: its heartbeats, its numbered requests, and its grants. docs/protocol.md has the rules."""
+
+from __future__ import annotations
+
+import base64
+import logging
+import math
+import os
+from collections.abc import Callable
+from contextlib import suppress
+
+from ._clock import HOLD_FACTOR, Span, now
+from ._errors import ConfigError, Denied, Error, Refused, Unavailable, error_for
+from ._holding import Holding
+from ._http import Json
+from ._link import CONNECTIONS, RPC_TIMEOUT, Link, Stream
+from ._loop import Semaphore, Signal
+
+_WINDOW = 64
+_GRACE = 0.05  # of the TTL; clocks that are off by 1 % need 2 %
+_KEEPALIVE_MS = 500
+_MAX_HEARTBEAT_INTERVAL = 10.0
+_TICK = 0.25  # timers do not notice that the machine was suspended
+_GONE = ("session_unknown", "session_expired", "session_superseded", "not_yours")
+_WAIT_ENDS = {
+    "wait_timed_out": ("aborted", "the wait is over", "timed_out"),
+    "deadlock": ("aborted", "waiting would end in a deadlock: release your locks, then try again; see `lockstep deadlocks`", "deadlock"),
+    "wounded": ("aborted", "an older request needs the lock first: release your locks, then try again", "deadlock"),
+    "forbidden": ("permission_denied", "your principal has lost the right to acquire it", "forbidden"),
+}
+
+
+def _position(message: Json, field: str = "position") -> tuple[int, int]:
+    position = message.get(field, {})
+    return int(position.get("index", 0)), position.get("n", 0)
+
+
+def word(message: Json, field: str) -> str:
+    """Turns END_REASON_HOLD_ENDED into hold_ended."""
+    return str(message.get(field, "")).split("_", 2)[-1].lower()
+
+
+class Session:
+    """Other threads may read `validity`, `heard_at` and `answered_at`."""
+
+    def __init__(self, link: Link, ttl: float, label: str) -> None:
+        self._link, self.ttl = link, ttl
+        self.validity = Span()
+        self.heard_at = self.answered_at = -math.inf
+        self.idle_since = now()
+        self.over = False
+        self.holdings: set[Holding] = set()
+        self.waiting = self.writing = 0
+        self._refusal: Error | None = None
+        self._header = ""
+        self._changed, self._ended = Signal(), Signal()
+        self._stream: Stream | None = None
+        self._position = (0, 0)
+        self._heartbeat: tuple[tuple[int, int], Span] | None = None  # acknowledged, but ahead of the events
+        self._sequence = 0
+        self._unanswered: dict[int, None] = {}
+        self._turns = {urgent: Semaphore(CONNECTIONS) for urgent in (False, True)}
+        self._asking: dict[int, Holding] = {}  # by sequence number
+        self._grants: dict[int, Holding] = {}  # by token
+        link.loop.spawn(self._run(label))
+
+    async def send(
+        self, method: str, body: Json, wanted: Callable[[], bool] = lambda: True, *, urgent: bool = False, holding: Holding | None = None
+    ) -> Json:
+        """Has a request take effect at most once. Urgent ones free something, and do not wait behind the others.
+
+        It raises Unavailable if the session is over, or if the answer is no longer wanted. A later request then cancels this one.
+        """
+        async with self._turns[urgent]:
+            while not self.over and (not self._header or self._sequence - self._acknowledged() >= _WINDOW):
+                await self._changed.wait()
+            if self._refusal:
+                raise type(self._refusal)(str(self._refusal), self._refusal.reason)
+            if self.over or not wanted():
+                raise Unavailable("the session has ended" if self.over else self._link.describe())
+            sequence = self._sequence = self._sequence + 1
+            self._unanswered[sequence] = None
+            index, n = self._position
+            header = {"sequence": sequence, "acknowledgedThrough": self._acknowledged(), "seenThrough": {"index": index, "n": n}}
+            try:
+                if holding:
+                    return await self._ask(holding, {**body, "header": header}, sequence)
+                return await self.call(method, {**body, "header": header}, wanted)
+            finally:
+                self._answered(sequence)
+
+    async def call(self, method: str, request: Json, wanted: Callable[[], bool]) -> Json:
+        try:
+            return await self._link.call(method, request, lambda: not self.over and wanted(), self._header)
+        except Refused as error:
+            if error.reason not in _GONE:
+                raise
+            self._expire()
+            raise Unavailable("the session has ended") from None
+
+    async def insist(self, method: str, body: Json) -> Json:
+        """Sends an urgent request, even if the credentials fail for a while. It must be harmless to repeat."""
+        while True:
+            with suppress(ConfigError, Denied):
+                return await self.send(method, body, urgent=True)
+            await self._ended.wait(1)
+
+    async def acquire(self, holding: Holding, request: Json, wanted: Callable[[], bool]) -> None:
+        """Asks for locks. The outcome goes to the holding."""
+        try:
+            await self.send("LockService/Acquire", request, wanted, holding=holding)
+        except Error as error:
+            self._settle(holding, None if isinstance(error, Unavailable) else error)
+
+    async def _ask(self, holding: Holding, request: Json, sequence: int) -> Json:
+        """Once sent, a request for locks is repeated until its outcome is known, so that no grant is left behind."""
+        self._asking[sequence], holding.sequence, holding.sent = holding, sequence, Span()
+        if holding.wait_until:
+            request["waitNs"] = max(round((holding.wait_until - now()) * 1e9), 1_000_000)
+        while sequence in self._unanswered:
+            try:
+                await self.call("LockService/Acquire", request, lambda: sequence in self._unanswered)
+                while sequence in self._unanswered:  # a success counts only at its place among the events
+                    await self._changed.wait()
+            except Error as error:
+                if sequence not in self._unanswered:
+                    break
+                if not isinstance(error, ConfigError) and error.reason != "unauthenticated":
+                    raise
+                holding.reject(error)  # this says nothing about earlier copies
+                await self._ended.wait(1)
+        return {}
+
+    async def free(self, holding: Holding) -> bool:
+        """Withdraws a request, or releases its grants. It returns False if the service had taken one of them away."""
+        intact = True
+        if not holding.sequence:  # it was never sent
+            holding.settle(None)
+        with suppress(Unavailable):  # the session is over
+            while not holding.settled and not holding.queued:
+                await holding.changed.wait()
+            if not holding.settled:
+                with suppress(Refused):  # the wait has ended, and the events tell how
+                    answer = await self.insist("LockService/Cancel", {"target": holding.sequence})
+                    if answer["cancelled"]["outcome"] == "OUTCOME_WITHDRAWN":
+                        self._settle(holding)
+            while not holding.settled:
+                await holding.changed.wait()
+            for path, fence in holding.fences.items():
+                self._grants.pop(fence.token, None)
+                try:
+                    await self.insist("LockService/Release", {"owner": holding.owner, "path": path, "token": fence.token})
+                except Refused:
+                    intact = False
+        self.holdings.discard(holding)
+        self.idle_since = now()
+        return intact
+
+    async def end(self) -> None:
+        """Frees all that the session has, also after an outage, during which it does not expire. Nothing may rely on it any longer."""
+        sequence, header = self._sequence + 1, self._header
+        self._expire()
+        if header:
+            with suppress(Error):  # then it expires
+                request = {"header": {"sequence": sequence, "acknowledgedThrough": sequence - 1}}
+                await self._link.call("SessionService/EndSession", request, lambda: True, header)
+
+    def _acknowledged(self) -> int:
+        return next(iter(self._unanswered), self._sequence + 1) - 1
+
+    def _answered(self, sequence: int) -> None:
+        if sequence in self._unanswered:
+            del self._unanswered[sequence]
+            self.answered_at = now()
+            self._changed.notify()
+
+    def _settle(self, holding: Holding, error: Error | None = None) -> None:
+        self._asking.pop(holding.sequence, None)
+        holding.settle(error)
+
+    def _expire(self) -> None:
+        if self.over:
+            return
+        self.over = True
+        for holding in self.holdings:
+            holding.end("its session has ended", "session_expired")
+            self._settle(holding, self._refusal)
+        self.validity, self._heartbeat = Span(), None
+        self._unanswered.clear()
+        if self._stream:
+            self._stream.close()
+        self._changed.notify()
+        self._ended.notify()
+
+    def _new_span(self) -> Span:
+        return Span(self.ttl * (1 - _GRACE))
+
+    async def _run(self, label: str) -> None:
+        secret, sent, ttl_ns = os.urandom(18), self._new_span(), round(self.ttl * 1e9)
+        request = {"secret": base64.b64encode(secret).decode(), "ttlNs": ttl_ns, "graceNs": round(ttl_ns * _GRACE), "label": label}
+        try:
+            opened = (await self.call("SessionService/OpenSession", request, lambda: True))["sessionOpened"]
+        except Error as error:
+            self._refusal = None if isinstance(error, Unavailable) else error
+            self._expire()
+        if self.over:
+            return
+        self._link.log(logging.DEBUG, f"opened session {opened['session']} with a TTL of {self.ttl:g} s")
+        self._header, self.validity = f"Lockstep-Session: {opened['session']}.1.{secret.hex()}\r\n", sent
+        self._changed.notify()
+        self._link.loop.spawn(self._follow())
+        await self._send_heartbeats(sent)
+
+    async def _send_heartbeats(self, sent: Span) -> None:
+        interval, tries = min(self.ttl / 6, _MAX_HEARTBEAT_INTERVAL), 0
+        while not self.over:
+            due_in = interval - (sent.length - sent.left())
+            if due_in > 0:
+                await self._ended.wait(min(due_in, _TICK))
+                continue
+            if not tries and self.validity.left() <= self.ttl / 2:  # the machine may have been suspended
+                for holding in self.holdings:
+                    holding.changed.notify()
+            span = self._new_span()
+            if await self._send_heartbeat(span):
+                sent, tries = span, 0
+            else:
+                tries += 1
+                await self._link.back_off(tries)
+
+    async def _send_heartbeat(self, sent: Span) -> bool:
+        try:
+            answer = await self._link.attempt("SessionService/SendHeartbeats", {}, self._header, min(max(self.ttl / 5, 1), RPC_TIMEOUT))
+        except Error as error:
+            self._handle(error)
+            return False
+        result = answer["heartbeatReply"]["results"][0]
+        if result["state"] in ("STATE_GONE", "STATE_SUPERSEDED"):
+            self._expire()
+        elif result["state"] == "STATE_NOT_BOUND" and self._stream:
+            self._stream.close()  # the next stream binds the session, or learns why it cannot
+        if result["state"] != "STATE_ALIVE" or self.over:
+            return False
+        self._heartbeat = _position(result, "grantsPosition"), sent
+        self._advance(self._position)
+        if "offeredTtlNs" in result:
+            self._link.loop.spawn(self._shorten(result))
+        return True
+
+    async def _shorten(self, offer: Json) -> None:
+        """A busy leader lengthens TTLs. This client never relies on that, so it can agree at once to go back."""
+        with suppress(Error):
+            body = {"ttlNs": offer["offeredTtlNs"], "graceNs": offer["offeredGraceNs"], "version": offer.get("ttlVersion", 0)}
+            await self.send("SessionService/ShortenTTL", body)
+
+    def _handle(self, error: Error) -> None:
+        if error.reason in _GONE:
+            self._expire()
+        elif isinstance(error, (ConfigError, Denied)):
+            for holding in self.holdings:
+                holding.reject(error)
+
+    def _advance(self, position: tuple[int, int]) -> None:
+        """A heartbeat counts only when the client knows all changes to the grants before it."""
+        self._position = max(self._position, position)
+        if self._heartbeat and self._heartbeat[0] <= self._position:
+            self.validity, self._heartbeat = self._heartbeat[1], None
+
+    async def _follow(self) -> None:
+        tries = 0
+        while not self.over:
+            try:
+                self._stream = await self._link.stream("SessionService/Follow", {"keepaliveMs": _KEEPALIVE_MS}, self._header, RPC_TIMEOUT)
+                while not self.over:
+                    self._apply(await self._stream.next())
+                    self.heard_at, tries = now(), 0
+                self._stream.close()
+            except Error as error:
+                self._handle(error)
+                tries += 1
+                await self._link.back_off(tries)
+
+    def _apply(self, message: Json) -> None:
+        if "answer" in message:
+            self._apply_answer(message["answer"])
+            self._advance(max(_position(body) for body in message["answer"].values() if isinstance(body, dict)))
+        elif "sessionState" in message:
+            self._apply_state(message["sessionState"])
+            self._advance(_position(message["sessionState"]))
+        elif "sessionEvents" in message:
+            for event in message["sessionEvents"]["events"]:
+                self._apply_event(event)
+                self._advance(_position(event))
+
+    def _apply_answer(self, answer: Json) -> None:
+        holding = self._asking.get(int(answer.get("sequence", 0)))
+        if not holding or "refusal" in answer:  # the response to the request tells a refusal
+            return
+        self._answered(holding.sequence)
+        if "queued" in answer:
+            holding.queued = True
+            holding.changed.notify()
+            return
+        granted = answer["granted"]
+        if "holdRemainingNs" in granted:
+            holding.sent.length = int(granted["holdRemainingNs"]) / 1e9 * HOLD_FACTOR
+            holding.hold = holding.sent
+        for grant in granted["grant"], *granted.get("and", ()):
+            self._grant(holding, grant)
+
+    def _grant(self, holding: Holding, grant: Json) -> None:
+        self._grants[holding.add(grant).token] = holding
+        if len(holding.fences) == len(holding.paths):
+            self._settle(holding)
+
+    def _end_wait(self, holding: Holding, outcome: Json) -> None:
+        known = _WAIT_ENDS.get(word(outcome, "reason"))
+        self._settle(holding, error_for(*known) if known else None)
+
+    def _apply_event(self, event: Json) -> None:
+        kind = word(event, "kind")
+        asking, held = self._asking.get(int(event.get("sequence", 0))), self._grants.get(int(event.get("token", 0)))
+        if kind == "granted" and asking:
+            self._grant(asking, event)
+        elif kind == "wait_ended" and asking:
+            self._end_wait(asking, event)
+        elif kind == "revoking" and held:
+            held.revoke(_why(event))
+        elif kind == "grant_ended" and held:
+            held.end(_why(event), word(event, "reason"))
+        elif kind in ("session_expired", "session_ended", "session_gone", "session_taken_over"):
+            self._expire()
+
+    def _apply_state(self, state: Json) -> None:
+        """Makes up for all that the client has missed without a stream."""
+        if state["session"].get("state") == "SESSION_STATE_KIND_EXPIRED":
+            self._expire()
+            return
+        for answer in state.get("answers", ()):
+            self._apply_answer(answer)
+        grants = {int(held["grant"]["token"]): held["grant"] for held in state.get("grants", ())}
+        for outcome in state.get("ended", ()):
+            if holding := self._asking.get(int(outcome["sequence"])):
+                first = int(outcome.get("token", 0))
+                for token in range(first, first + len(holding.paths)):
+                    if first and token in grants:
+                        self._grant(holding, grants[token])
+                self._end_wait(holding, outcome)
+        for token, holding in self._grants.items():
+            if token not in grants:
+                holding.end("it has ended while this client had no connection", "not_holder")
+            elif "revocation" in grants[token]:
+                holding.revoke("it is being revoked")
+
+
+def _why(event: Json) -> str:
+    if revoker := event.get("revoker"):
+        return f"{revoker.get('principal')} has taken it away ({revoker.get('reason', 'no reason given')})"
+    return "the service has ended it: " + word(event, "reason").replace("_", " ")

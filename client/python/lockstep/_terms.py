@@ -1,0 +1,80 @@
+"""Checks the options of a request for locks."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from datetime import timedelta
+from inspect import iscoroutinefunction
+from typing import NamedTuple, Union
+
+from ._errors import LockLost
+from ._http import Json
+
+Seconds = Union[float, timedelta]
+
+DAY = 86_400
+_MAX_VALUE = 4096
+
+
+class Terms(NamedTuple):
+    paths: tuple[str, ...]
+    mode: Json
+    wait: float = math.inf
+    ttl: float | None = None
+    hold: float | None = None
+    margin: float | None = None
+    value: bytes = b""
+    reentrant: bool = False
+    campaign: bool = False
+    on_lost: Callable[[LockLost], object] | None = None
+
+
+def seconds(name: str, value: Seconds, least: float, most: float) -> float:
+    number = value.total_seconds() if isinstance(value, timedelta) else value
+    if isinstance(number, bool) or not isinstance(number, (int, float)):
+        raise TypeError(f"{name} must be a number of seconds or a timedelta, not {type(value).__name__}")
+    if not least <= number <= most:
+        raise ValueError(f"{name} is {number:g}: want {least:g} to {most:.10g} seconds")
+    return number
+
+
+def check_wait(wait: Seconds | None) -> float:
+    return math.inf if wait is None or wait == math.inf else seconds("wait", wait, 0, 30 * DAY)
+
+
+def check_paths(*paths: str) -> tuple[str, ...]:
+    for path in paths:
+        if not isinstance(path, str):
+            raise TypeError(f'a path is a str such as "/orders/42", not {type(path).__name__}; options have names, such as wait=5')
+        path.encode()  # a lone surrogate raises a ValueError
+    return tuple(dict.fromkeys(paths))
+
+
+def check_flags(**flags: bool) -> None:
+    for name, value in flags.items():
+        if not isinstance(value, bool):
+            raise TypeError(f"{name} must be True or False")
+
+
+def check_mode(shared: bool, permits: int, of: int) -> Json:
+    check_flags(shared=shared)
+    if type(permits) is not int or type(of) is not int:
+        raise TypeError("permits and of must be integers")
+    if (shared and of) or not 1 <= permits <= (of or 1):
+        raise ValueError("a counting lock needs `of` and 1 to that many permits, and cannot be shared")
+    return {"mode": "MODE_PERMIT", "permits": permits, "of": of} if of else {"mode": "MODE_SHARED" if shared else "MODE_EXCLUSIVE"}
+
+
+def check_value(value: str | bytes) -> bytes:
+    data = value.encode() if isinstance(value, str) else value
+    if not isinstance(data, bytes):
+        raise TypeError(f"a value is a str or bytes, not {type(value).__name__}")
+    if len(data) > _MAX_VALUE:
+        raise ValueError(f"the value has {len(data)} bytes: want at most {_MAX_VALUE}")
+    return data
+
+
+def check_callback(on_lost: object) -> None:
+    if on_lost is not None and (not callable(on_lost) or iscoroutinefunction(on_lost)):
+        raise TypeError("on_lost must be a plain function; a coroutine can await grant.lost.wait_async()")

@@ -1,0 +1,63 @@
+"""Loads certificates from files or from text. No error contains the text."""
+
+from __future__ import annotations
+
+import os
+import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+from ._config import Config
+from ._errors import ConfigError
+from ._files import is_pem
+
+
+class Certificates:
+    def __init__(self, config: Config) -> None:
+        import ssl  # late, because gevent wants to patch it first
+
+        if not ssl.HAS_TLSv1_3:
+            raise ConfigError(f"nodes require TLS 1.3, which {ssl.OPENSSL_VERSION} lacks: use another build of Python")
+        self.ssl, self._config = ssl, config
+        self._files = [value for value in (config.ca, config.cert, config.key) if value and not is_pem(value)]
+        try:
+            self._loaded, self._context = self._versions(), self._load()
+        except (OSError, ValueError, TypeError) as error:
+            raise ConfigError(f"cannot use the certificates {', '.join(self._files) or 'that were given as text'}: {error}") from None
+
+    def current(self) -> Any:
+        """Returns the SSLContext for a new connection."""
+        with suppress(OSError):  # somebody is renewing the files
+            versions = self._versions()
+            if versions != self._loaded:
+                self._loaded, self._context = versions, self._load()
+        return self._context
+
+    def _versions(self) -> list[tuple[int, int]]:
+        return [(info.st_ino, info.st_mtime_ns) for info in map(os.stat, self._files)]
+
+    def _load(self) -> Any:
+        config, context = self._config, self.ssl.SSLContext(self.ssl.PROTOCOL_TLS_CLIENT)
+        context.set_alpn_protocols(["http/1.1"])
+        with _as_file(config.ca) as ca, _as_file(config.cert) as cert, _as_file(config.key) as key:
+            context.load_verify_locations(ca)
+            if cert:
+                context.load_cert_chain(cert, key, password="")
+        return context
+
+
+@contextmanager
+def _as_file(value: str) -> Iterator[str]:
+    """The module ssl reads keys only from files. On Linux, the text touches no disk."""
+    if not is_pem(value):
+        yield value
+    elif sys.platform == "linux" and hasattr(os, "memfd_create") and os.path.isdir("/proc/self/fd"):
+        with open(os.memfd_create("lockstep"), "wb", buffering=0) as file:
+            file.write(value.encode())
+            yield f"/proc/self/fd/{file.fileno()}"
+    else:
+        with tempfile.TemporaryDirectory() as folder, open(os.path.join(folder, "pem"), "wb", buffering=0) as file:
+            file.write(value.encode())
+            yield os.path.join(folder, "pem")

@@ -1,0 +1,69 @@
+"""A real cluster of one node, for the tests of programs that take locks. It needs `lockstepd` and `lockstep` in PATH."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import tempfile
+import time
+from contextlib import ExitStack
+from pathlib import Path
+
+from . import Client, ConfigError, Refused, Unavailable, client
+from ._core import cores
+
+_START_WITHIN = 60.0
+
+
+class Cluster:
+    """A context manager. Within it, `lockstep.lock`, new clients without options and child processes use this cluster."""
+
+    data: str
+    """Its directory, for `Client(data=…)`."""
+
+    def __enter__(self) -> Cluster:
+        with ExitStack() as stack:
+            folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="lockstep-")))
+            self.data = str(folder / "data")
+            stack.callback(_use, _use({"LOCKSTEP_DATA": self.data}))
+            try:
+                with open(folder / "log", "wb") as log:
+                    node = subprocess.Popen(["lockstepd", "dev", "--nodes=1", "--http-port=0"], stdout=log, stderr=log)
+            except FileNotFoundError:
+                raise ConfigError("lockstepd is not in PATH: install Lockstep, or add the folder bin of its checkout") from None
+            stack.callback(node.wait)
+            stack.callback(node.terminate)
+            stack.callback(client.close)
+            end = time.monotonic() + _START_WITHIN
+            while self._command("locks", "--timeout=1s").returncode:
+                if node.poll() is not None or time.monotonic() > end:
+                    raise Unavailable(f"lockstepd has not started: {(folder / 'log').read_text()}")
+                time.sleep(0.05)
+            self._stack = stack.pop_all()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stack.close()
+
+    def take_away(self, path: str) -> None:
+        """Ends the grants of a lock at once, as an operator can. When it returns, the holders in this process know of their loss."""
+        claims = [claim for core in cores.copy() for claim in core.claims() if claim.granted and path in claim.terms.paths]
+        holders = Client(data=self.data).explain(path).holders
+        if not holders:
+            raise Refused(f"nobody holds {path}", "no_grant")
+        for holder in holders:
+            self._command("release", path, "--force", "--now", f"--token={holder.token}", "--reason=a test").check_returncode()
+        for claim in claims:
+            claim.lost.wait(0 if claim.given_up else 10)
+
+    def _command(self, *args: str) -> subprocess.CompletedProcess[bytes]:
+        return subprocess.run(["lockstep", *args, "--data", self.data], capture_output=True, check=False)
+
+
+def _use(variables: dict[str, str]) -> dict[str, str]:
+    """Replaces the variables of Lockstep, and returns the old ones. The default client then looks for its cluster again."""
+    old = {name: os.environ.pop(name) for name in list(os.environ) if name.startswith("LOCKSTEP_")}
+    os.environ.update(variables)
+    client.close()
+    Client.__init__(client)
+    return old
