@@ -116,7 +116,7 @@ wheel: ## pack the Python client into bin/clients (needs flit)
 
 TYPESCRIPT := client/typescript/node_modules/.package-lock.json
 $(TYPESCRIPT): client/typescript/package.json client/typescript/package-lock.json
-	cd client/typescript && npm ci --no-audit --no-fund
+	cd client/typescript && npm ci --ignore-scripts --no-audit --no-fund
 .PHONY: npm
 npm: $(TYPESCRIPT) ## compile the TypeScript client, and pack it into bin/clients
 	@mkdir -p '$(CLIENTS)'

@@ -33,7 +33,7 @@ var pageLanguages = map[string]struct {
 		file: "pay.py", needs: "/usr/bin/python3 -c 'import psycopg'",
 		run: `PYTHONPATH="$CLIENTS/python" /usr/bin/python3 -B pay.py`,
 	},
-	"TypeScript": {file: "pay.ts", needs: "command -v npm", build: "sh typescript.sh", run: "node client/dist/pay.js"},
+	"TypeScript": {file: "pay.ts", needs: "command -v npm", build: "sh typescript.sh", run: "node pay.mjs"},
 	"curl":       {file: "pay.sh", needs: "command -v curl && command -v jq && command -v psql", run: "sh pay.sh"},
 	"Java": {
 		file: "Pay.java", needs: "command -v javac && ls /usr/share/java/gson.jar /usr/share/java/postgresql.jar",

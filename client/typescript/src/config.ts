@@ -2,34 +2,11 @@
 
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { splitAddress } from "./address.js";
 import { ConfigError } from "./errors.js";
-import { type Cluster, Files, read, splitAddress } from "./files.js";
-
-/** How to reach a cluster. */
-export interface Config {
-  /** Addresses of nodes, as host:port. */
-  readonly endpoints: readonly string[];
-  /** The name that the nodes must confirm, or empty. */
-  readonly cluster: string;
-  /** The PEM file of the cluster's authority. */
-  readonly ca: string;
-  /** The PEM file of the client's certificate. */
-  readonly cert: string;
-  /** The PEM file of its key. */
-  readonly key: string;
-  /** Replaces cert and key. */
-  readonly password: string;
-}
-
-/** The options of the command `lockstep`. */
-export interface ClientOptions extends Partial<Config> {
-  /** The data directory of `lockstepd dev`. */
-  data?: string;
-  /** A file to read instead of the usual configuration files. */
-  config?: string;
-  /** A request fails with an UnavailableError if no node serves it for so long. The default is 30,000. */
-  timeoutMs?: number;
-}
+import { type Cluster, Files, read } from "./files.js";
+import { isPEM } from "./protocol.js";
+import type { ClientOptions, Config } from "./types.js";
 
 const env = (name: string) => process.env[`LOCKSTEP_${name}`] ?? "";
 
@@ -42,15 +19,27 @@ export function find(asked: ClientOptions): Config {
   }
 }
 
+function fileOrText(value: string): string {
+  if (isPEM(value)) return value.replaceAll("\\n", "\n"); // as many platforms write a variable of several lines
+  if (/[A-Za-z0-9+/]{64}/.test(value) && !value.includes(".") && !existsSync(value)) {
+    throw new ConfigError("a certificate or key is neither a file nor PEM text, which begins with -----BEGIN"); // perhaps a key in base64
+  }
+  return resolve(value);
+}
+
 class Finder {
   name: string;
   password: string;
+  serverName: string;
+  only: string;
   endpoints: string[] = [];
   endpointsAt = "";
   certificates?: string[];
 
   constructor(readonly asked: ClientOptions) {
     this.name = asked.cluster ?? "";
+    this.serverName = asked.serverName || env("SERVER_NAME");
+    this.only = asked.onlyEndpoints ? "true" : env("ONLY_ENDPOINTS");
     this.password = (asked.password || (asked.cert ? "" : env("PASSWORD"))).trim();
   }
 
@@ -63,14 +52,22 @@ class Finder {
       if (!(this.endpoints.length && this.certificates)) source.call(this);
     }
     for (const address of this.endpoints) splitAddress(address, this.endpointsAt);
-    const [ca = "", cert = "", key = ""] = (this.certificates ?? []).slice(0, this.password ? 1 : 3).map((file) => resolve(file));
-    const config = { endpoints: this.endpoints, cluster: this.name, ca, cert, key, password: this.password };
-    return Object.defineProperty(config, "password", { enumerable: false }); // keeps it out of logs
+    const { endpoints, password, serverName, only } = this;
+    if (!/^([\w-]+(\.[\w-]+)*)?$/.test(serverName)) {
+      throw new ConfigError("the server name is not a DNS name: write it like locks.example.com");
+    }
+    if (!["", "true", "false"].includes(only)) throw new ConfigError("only-endpoints and LOCKSTEP_ONLY_ENDPOINTS must be true or false");
+    const [ca = "", cert = "", key = ""] = (this.certificates ?? []).slice(0, password ? 1 : 3).map(fileOrText);
+    const config = { endpoints, cluster: this.name, ca, cert, key, password, serverName, onlyEndpoints: only === "true" };
+    for (const [name, value] of Object.entries(config)) {
+      if (name === "password" || isPEM(String(value))) Object.defineProperty(config, name, { enumerable: false }); // keeps it out of logs
+    }
+    return config;
   }
 
   options(): void {
     this.addresses(this.asked.endpoints ?? [], "endpoints");
-    this.three(this.asked.ca, this.asked.cert, this.asked.key);
+    this.three(...[this.asked.ca, this.asked.cert, this.asked.key].map((given) => given && Buffer.from(given).toString()));
     this.directory(this.asked.data);
   }
 
@@ -101,6 +98,8 @@ class Finder {
 
   use(cluster: Cluster): void {
     this.name ||= cluster.name;
+    this.serverName ||= cluster.serverName;
+    this.only ||= cluster.onlyEndpoints;
     this.addresses(cluster.endpoints, cluster.name);
     this.certificates ??= cluster.certificates;
   }

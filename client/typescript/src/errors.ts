@@ -16,6 +16,9 @@ export class ConfigError extends LockstepError {}
 /** No node has served the request in time. */
 export class UnavailableError extends LockstepError {}
 
+/** The client is closed. */
+export class ClosedError extends LockstepError {}
+
 /** The program must not rely on the lock any longer. */
 export class LockLostError extends LockstepError {}
 
@@ -24,6 +27,12 @@ export class RefusedError extends LockstepError {}
 
 /** Others have the lock, and the wait is over. A later attempt may succeed. */
 export class NotAcquiredError extends RefusedError {}
+
+/** The request would wait forever: for its own caller, or for others that wait for the caller. */
+export class DeadlockError extends NotAcquiredError {}
+
+/** The value no longer has the version that the write expects. */
+export class ValueChangedError extends RefusedError {}
 
 /** The credentials are not valid, or their principal lacks a right. */
 export class DeniedError extends RefusedError {}
@@ -37,6 +46,7 @@ export class ExhaustedError extends RefusedError {}
  */
 export function lossIn(error: unknown): LockLostError | undefined {
   if (error instanceof LockLostError) return error;
-  if (!(error instanceof Error)) return undefined;
-  return "error" in error && "suppressed" in error ? (lossIn(error.error) ?? lossIn(error.suppressed)) : lossIn(error.cause);
+  if (typeof error !== "object" || !error) return undefined; // under Jest, the errors of Node.js are no instances of Error
+  if ("error" in error && "suppressed" in error) return lossIn(error.error) ?? lossIn(error.suppressed);
+  return lossIn((error as Error).cause);
 }

@@ -4,7 +4,9 @@ import { existsSync, readFileSync, statSync } from "node:fs";
 import { devNull } from "node:os";
 import { dirname, isAbsolute, join, resolve } from "node:path";
 import { isMap, isNode, isScalar, isSeq, LineCounter, parseDocument } from "yaml";
+import { splitAddress } from "./address.js";
 import { ConfigError } from "./errors.js";
+import { isPEM } from "./protocol.js";
 
 const SYSTEM = "/etc/lockstep/client.yaml";
 const MAX_FILE = 1 << 20;
@@ -14,6 +16,8 @@ export interface Cluster {
   endpoints: string[];
   /** ca, cert, key. */
   certificates: string[];
+  serverName: string;
+  onlyEndpoints: string;
 }
 
 /** The clusters of the chosen file, or else of the system's and the user's file. */
@@ -75,22 +79,16 @@ export function read(file: string): string {
   return readFileSync(file, "utf8");
 }
 
-export function splitAddress(address: string, at = "endpoints"): { host: string; port: number } {
-  const match = /^(?:\[([^[\]]*)\]|([^:[\]]*)):(\d{1,5})$/.exec(address);
-  const port = Number(match?.[3]);
-  if (!match || port < 1 || port > 65535) {
-    throw new ConfigError(`${at}: "${address}" is not an address: use host:port, such as 10.0.0.1:7411`);
-  }
-  return { host: match[1] || match[2] || "localhost", port };
-}
-
 function cluster(name: string, entry: Entry, folder: string): Cluster {
-  const options = entry.options("endpoints", "ca", "cert", "key", "transport");
+  const options = entry.options("endpoints", "ca", "cert", "key", "transport", "server-name", "only-endpoints");
   const required = (option: string) => options.get(option) ?? entry.wrong(`${option} is missing`);
   const transport = options.get("transport");
   if (transport && !["auto", "quic", "tcp"].includes(transport.text())) transport.wrong("write auto, quic or tcp");
-  const certificates = ["ca", "cert", "key"].map((option) => resolve(folder, required(option).text()));
-  return { name, endpoints: required("endpoints").addresses(), certificates };
+  const certificates = ["ca", "cert", "key"]
+    .map(required)
+    .map((file) => (isPEM(file.text()) ? file.wrong("write the name of a file, not its content") : resolve(folder, file.text())));
+  const [serverName = "", onlyEndpoints = ""] = ["server-name", "only-endpoints"].map((option) => options.get(option)?.text());
+  return { name, endpoints: required("endpoints").addresses(), certificates, serverName, onlyEndpoints };
 }
 
 /** A value, and its place as FILE:LINE. */

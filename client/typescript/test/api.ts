@@ -1,17 +1,38 @@
-// Tests against the cluster in LOCKSTEP_DATA, which e2e/clients_test.go starts.
+// Tests against the cluster in LOCKSTEP_DATA, which e2e/clients_test.go starts. docs/clients.md lists the cases.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFile, execFileSync, spawnSync } from "node:child_process";
 import dns from "node:dns";
+import { once } from "node:events";
+import { readdirSync, readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import os from "node:os";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Client, lock, LockLostError, lossIn, NotAcquiredError, RefusedError, UnavailableError } from "lockstep-client";
+import { inspect, promisify } from "node:util";
+import { Worker } from "node:worker_threads";
+import { Client, client, lock, lossIn, tryLock } from "lockstep-client";
+import { ClosedError, ConfigError, DeadlockError, LockLostError, NotAcquiredError, RefusedError, UnavailableError } from "lockstep-client";
 
 const command = (...args: string[]) => execFileSync("lockstep", args, { encoding: "utf8", stdio: "pipe" });
 
+function program(code: string, ending: number | string = 0): string {
+  const source = `import assert from "node:assert"; import { Client, client, lock, tryLock } from "lockstep-client"; ${code}`;
+  const args = ["--expose-gc", "--input-type=module", "-e", source];
+  const ran = spawnSync(process.execPath, args, { encoding: "utf8", timeout: 60_000, killSignal: "SIGKILL" });
+  assert.equal(ran.status ?? ran.signal, ending, ran.stderr);
+  return ran.stderr;
+}
+
+async function eventually(condition: () => unknown, everyMs = 20) {
+  for (const end = Date.now() + 60_000; !(await condition()); await sleep(everyMs)) assert(Date.now() < end);
+}
+
+const loggerOf = (warnings: string[]) => ({ debug() {}, info() {}, warn: (message: string) => warnings.push(message) });
+
 async function free(path: string) {
   try {
-    await using _ = await lock(path, { waitMs: 0 });
+    await using _ = await lock(path, { waitMs: 0, detached: true });
     return true;
   } catch (error) {
     assert(error instanceof NotAcquiredError);
@@ -19,7 +40,7 @@ async function free(path: string) {
   }
 }
 
-test("an exclusive lock has one holder", async () => {
+test("exclusive", async () => {
   const first = await lock("/node/one");
   await assert.rejects(lock(first.path, { waitMs: 0 }), { name: "NotAcquiredError", reason: "held" });
   await assert.rejects(lock(first.path, { waitMs: 50 }), { name: "NotAcquiredError", reason: "timed_out" });
@@ -31,7 +52,7 @@ test("an exclusive lock has one holder", async () => {
   assert(first.token <= second.floor && second.floor < second.token);
 });
 
-test("shared and counting locks have several", async () => {
+test("shared and counting", async () => {
   await using _a = await lock("/node/shared", { shared: true });
   await using _b = await lock("/node/shared", { shared: true, waitMs: 0 });
   assert(!(await free("/node/shared")));
@@ -40,18 +61,256 @@ test("shared and counting locks have several", async () => {
   await assert.rejects(lock("/node/pool", { of: 3, waitMs: 0 }), NotAcquiredError);
 });
 
-test("a grant has several locks", async () => {
+test("several", async () => {
   await using grant = await lock(["/node/b", "/node/a"]);
   assert.deepEqual([grant.path, ...grant.fences.keys()], ["/node/b", "/node/b", "/node/a"]);
   assert(!(await free("/node/a")));
 });
 
-test("more requests wait than connect at once", async () => {
-  async function work() {
-    await using grant = await lock("/node/many");
-    return grant.token;
+test("many", async () => {
+  const [before, tokens, release] = [readdirSync("/dev/fd").length, [] as bigint[], new EventTarget()];
+  await using own = new Client({ logger: loggerOf([]) });
+  const released = once(release, "now");
+  const work = (_: unknown, i: number) => own.lock(`/node/many/${i % 1000}`, async ({ token }) => tokens.push(token) && (await released));
+  const all = Promise.all(Array.from({ length: 5500 }, work)); // more wait than one session admits
+  await eventually(() => command("waiters", "/node/many").split("/node/many/").length > 4500, 500);
+  await eventually(() => tokens.length === 1000);
+  assert(readdirSync("/dev/fd").length - before <= 16);
+  release.dispatchEvent(new Event("now"));
+  await all;
+  assert.equal(new Set(tokens).size, 5500);
+});
+
+test("callback", async () => {
+  const path = "/node/callback";
+  assert.equal(await lock(path, () => sleep(10).then(() => free(path))), false);
+  await assert.rejects(lock(path, { waitMs: 0 }, () => assert.fail("mine")), /mine/);
+  await using _ = await lock(path, { waitMs: 0 });
+  assert.equal(await tryLock(path, () => assert.fail()), null);
+  await assert.rejects(tryLock("/node/other", () => lock(path, { waitMs: 0 })), NotAcquiredError);
+});
+
+test("strict options", async () => {
+  const wrong = [[{ wait: 1 }], [{ ifAvailable: true }], [100], [null], [{ waitMs: "5" }], [() => {}, {}], [{}, 1], [function* () {}]];
+  for (const args of wrong) await assert.rejects(Reflect.apply(lock, undefined, ["/node/strict", ...args]), TypeError);
+  await assert.rejects(lock("/node/strict", { waitMs: NaN }), RangeError);
+  assert.throws(() => new Client({ endpoint: "a:1" } as object), TypeError);
+});
+
+test("nested", async () => {
+  const [path, waitMs] = ["/node/nested", 5000];
+  await lock(path, () => lock(`${path}/mail`, { waitMs }, () => assert.rejects(lock(path, { waitMs }), /would wait for itself/)));
+  await using outer = await lock(`${path}/mail`);
+  await using _ = await lock(path, { waitMs, within: outer });
+});
+
+test("nested ttl", async () => {
+  await using outer = await lock("/node/ttl", { ttlMs: 600_000 });
+  await using unrelated = await lock("/node/ttl-2", { within: outer });
+  assert(unrelated.remainingMs() < 30_000);
+  await assert.rejects(lock("/node/ttl-2/a", { within: unrelated, ttlMs: 60_000, marginMs: 20_000 }), /margin/);
+});
+
+test("reentrant", async () => {
+  await lock("/node/again", async ({ path, token }) => {
+    assert.equal(await lock(path, { reentrant: true }, (inner) => inner.token), token);
+    assert(!(await free(path)));
+  });
+  assert(await free("/node/again"));
+});
+
+test("siblings", async () => {
+  let inside = 0;
+  async function step() {
+    inside++;
+    await sleep(20);
+    assert.equal(inside--, 1);
   }
-  assert.equal(new Set(await Promise.all(Array.from({ length: 40 }, work))).size, 40);
+  const all = () => Promise.all(["/a", "/a/b", "/a", "/a/b/c"].map((path) => lock(`/node/siblings${path}`, { waitMs: 30_000 }, step)));
+  for (const outer of ["/node/siblings", "/node/unrelated"]) await lock(outer, all);
+});
+
+test("deadlock", async () => {
+  async function transfers(beside: (first: string) => unknown = () => {}) {
+    let holders = 0;
+    const transfer = (first: string, second: string) =>
+      lock(`/node/deadlock/${first}`, async () => {
+        holders++;
+        await eventually(() => holders === 2);
+        await Promise.all([beside(first), lock(`/node/deadlock/${second}`, { waitMs: 20_000 }, () => {})]);
+      }).catch((error) => error instanceof DeadlockError);
+    assert.deepEqual((await Promise.all([transfer("a", "b"), transfer("b", "a")])).sort(), [true, undefined]);
+  }
+  await transfers();
+  assert.match(command("deadlocks"), /node.deadlock/);
+  await lock("/node/deadlock", () => transfers());
+  await transfers((first) => lock(`/node/beside/${first}`, () => {}));
+});
+
+test("reentry after a loss", async () => {
+  const outer = await lock("/node/late", { holdMs: 1000 });
+  await lock(outer.path, () => {});
+  await assert.rejects(lock(outer.path, { reentrant: true, within: outer }), LockLostError);
+});
+
+test("names the holder", async () => {
+  const warnings: string[] = [];
+  await using own = new Client({ label: "importer", logger: loggerOf(warnings) });
+  await using grant = await own.lock("/node/named");
+  await assert.rejects(own.lock(`${grant.path}/below`, { waitMs: 11_000 }), /by importer/);
+  assert.match(warnings.join(), /still waiting .* held for .* by importer/);
+});
+
+test("hold", async () => {
+  const first = await lock("/node/hold", { holdMs: 1500 });
+  await first.extend(3000);
+  assert(first.remainingMs() > 1500);
+  const second = lock(first.path, { holdMs: 2000 }, ({ signal }) => {
+    assert(first.signal.aborted && !first.remainingMs());
+    return once(signal, "abort");
+  });
+  await assert.rejects(second, { reason: "hold_ended" });
+});
+
+test("dropped", () => {
+  const warned = program(`
+    const take = async (path, keep) => keep(await lock(path, { marginMs: 100 }));
+    await take("/node/listened", (grant) => grant.signal.addEventListener("abort", () => process.exit(3)));
+    await take("/node/dropped", () => {});
+    setInterval(gc, 50);
+    await lock("/node/dropped", { waitMs: 20000 }, () => {});
+    process.exit();`);
+  assert.match(warned, /LockstepWarning.*dropped its grant/);
+});
+
+test("revocation", async () => {
+  const [grant, began] = [await lock("/node/revoked", { marginMs: 1000 }), performance.now()];
+  const { signal } = grant;
+  await promisify(execFile)("lockstep", ["release", grant.path, "--force", "--reason=maintenance"]);
+  assert(performance.now() - began > 1000);
+  assert.match(signal.reason.message, /maintenance/);
+  assert.equal(grant.remainingMs(), 0);
+  assert.throws(grant.check, LockLostError);
+  await assert.rejects(grant.release(), LockLostError);
+});
+
+test("close", async () => {
+  const own = new Client();
+  const grant = await own.lock("/node/close", { marginMs: 15_000 });
+  const waiter = own.lock(grant.path);
+  await eventually(async () => (await client.explain(grant.path)).waiters.length);
+  const closing = own.close();
+  await assert.rejects(waiter, ClosedError);
+  await sleep(300);
+  assert(grant.signal.aborted && !(await free(grant.path)));
+  await assert.rejects(grant.release(), LockLostError);
+  await closing;
+  assert(await free(grant.path));
+  await assert.rejects(own.lock(grant.path), ClosedError);
+});
+
+test("sigterm", async () => {
+  const work = "() => new Promise(() => process.kill(process.pid))";
+  const holder = `lock("/node/sigterm", { marginMs: 500 }, ${work})`;
+  program(`new Client().closeOnSignals(); client.closeOnSignals(); await Promise.all([${holder}, ${holder}]);`, "SIGTERM");
+  assert(await free("/node/sigterm"));
+});
+
+test("exit", async () => {
+  program(`globalThis.grant = await lock("/node/finished");`);
+  program(`await lock("/node/interrupted", () => process.exit());`);
+  assert.deepEqual([await free("/node/finished"), await free("/node/interrupted")], [true, false]);
+});
+
+test("blocked event loop", async () => {
+  await lock("/node/blocked", { ttlMs: 3000 }, (grant) => {
+    assert.throws(() => command("lock", grant.path, "--wait=4s", "--", "true"));
+    grant.check();
+  });
+});
+
+test("modules and threads", async () => {
+  assert.equal(createRequire(import.meta.url)("lockstep-client").client, client);
+  const code = `require("lockstep-client").lock("/node/thread", (grant) => grant.setValue("was here"))`;
+  assert.deepEqual(await once(new Worker(code, { eval: true }), "exit"), [0]);
+  assert.equal((await client.getValue("/node/thread")).text, "was here");
+});
+
+test("election", async () => {
+  const [path, leaders] = ["/node/election", client.observe("/node/election")];
+  assert.equal((await leaders.next()).value, null);
+  const token = await client.elect(path, "a", async (term) => {
+    assert.deepEqual(await client.leader(path), { name: "a", token: term.token });
+    await term.setValue("b");
+    return term.token;
+  });
+  for (const leader of [{ name: "a", token }, { name: "b", token }, null]) assert.deepEqual((await leaders.next()).value, leader);
+  assert.deepEqual((await Promise.all([leaders.next(), sleep(50).then(() => leaders.return())]))[0].done, true);
+});
+
+test("values", async () => {
+  const path = "/node/values";
+  const version = await client.setValue(`${path}/a`, Uint8Array.of(255), { ifVersion: 0n });
+  await assert.rejects(client.setValue(`${path}/a`, "b", { ifVersion: 0n }), { name: "ValueChangedError" });
+  assert.deepEqual(await client.getValue(`${path}/a`), { data: Uint8Array.of(255), text: "\ufffd", version, token: 0n });
+  assert.equal((await client.getValue(path)).version, 0n);
+  const grant = await lock(path);
+  await assert.rejects(client.setValue(path, "b"), NotAcquiredError);
+  assert.equal((await client.explain(path)).holders[0].token, grant.token);
+  await grant.setValue("c");
+  await grant.release();
+  await assert.rejects(grant.setValue("d"), LockLostError);
+  assert.equal((await client.getValue(path)).text, "c");
+});
+
+test("watch", async () => {
+  const [grant, stop, kinds] = [await lock("/node/watch/a"), new AbortController(), [] as string[]];
+  async function read() {
+    for await (const { kind } of client.watch("/node/watch", { recursive: true, signal: stop.signal })) {
+      kinds.push(kind);
+      if (kind === "current") await grant.release();
+      if (kind === "grant_ended") setTimeout(() => stop.abort(), 100);
+    }
+  }
+  await assert.rejects(read, { name: "AbortError" });
+  assert.deepEqual(kinds, ["reset", "listed", "current", "grant_ended"]);
+  await assert.rejects(client.watch("no/path").next(), RefusedError);
+});
+
+test("lease", async () => {
+  const own = new Client();
+  const lease = await own.acquireLease("/node/lease", { ttlMs: 4000 });
+  await own.close();
+  assert(!inspect(lease).includes(lease.secret));
+  await assert.rejects(client.acquireLease(lease.path, { ttlMs: 4000 }), NotAcquiredError);
+  program(`const own = new Client({ ttlMs: 3000 }); await own.adopt("${lease.secret}", async (grant) => {
+    await assert.rejects(own.lock(grant.path + "/a", { waitMs: 1000 }), /would wait for itself/);
+    assert.equal(grant.token, ${lease.token}n);
+    return new Promise((resolve) => setTimeout(resolve, 4500));
+  });`);
+  assert(await free(lease.path));
+  await assert.rejects(client.adopt(lease.secret), LockLostError);
+});
+
+test("certificates as text", async () => {
+  const [ca, cert, key] = [client.config.ca, client.config.cert, client.config.key].map((file) => readFileSync(file, "utf8"));
+  await using own = new Client({ ca: Buffer.from(ca), cert, key: key.replaceAll("\n", "\\n") });
+  await own.lock("/node/text", () => assert(!inspect(own.config).includes(key.slice(35, 55))));
+  for (const wrong of [key.slice(0, -40), key.replaceAll("\n", " "), key.replace(/.*\n/, ""), btoa(key)]) {
+    const silent = (error: unknown) => error instanceof ConfigError && !inspect(error).includes(wrong.slice(35, 55));
+    await assert.rejects(new Client({ ca, cert: wrong, key: wrong }).lock("/node/text"), silent);
+  }
+});
+
+test("fixture", async () => {
+  await using _ = await lock("/node/fixture");
+  program(`import { startCluster } from "lockstep-client/testing";
+    const cluster = await startCluster();
+    const { signal, path } = await lock("/node/fixture", { waitMs: 0 });
+    await cluster.takeAway(path);
+    assert(signal.aborted);
+    await cluster.stop();
+    assert(!(await tryLock(path)));`);
 });
 
 test("bad requests have typed errors", async () => {
@@ -61,25 +320,15 @@ test("bad requests have typed errors", async () => {
   await assert.rejects(new Client({ endpoints: ["127.0.0.1:1"], timeoutMs: 100 }).lock("/node/bad"), UnavailableError);
 });
 
-test("a suspended machine loses its lock", async (t) => {
+test("suspended machine", async (t) => {
   const grant = await lock("/node/suspended");
-  const later = Date.now() + 60_000;
-  t.mock.method(Date, "now", () => later);
+  const later = os.uptime() + 60;
+  t.mock.method(os, "uptime", () => later);
   assert.throws(grant.check, LockLostError);
   t.mock.restoreAll();
   assert.throws(grant.check, LockLostError);
   await assert.rejects(grant.release(), LockLostError);
   assert(await free(grant.path));
-});
-
-test("a long wait is followed by an extension", async (t) => {
-  const first = await lock("/node/long", { ttlMs: 600_000 });
-  const waiting = lock(first.path);
-  while (!command("waiters", "/node").includes(first.path)) await sleep(50);
-  const later = Date.now() + 60_000;
-  t.mock.method(Date, "now", () => later);
-  await first.release();
-  await (await waiting).release();
 });
 
 test("the release notices a loss", async () => {
@@ -94,7 +343,7 @@ test("a loss aborts the work", async () => {
     command("release", grant.path, "--force", "--now");
     await sleep(1e6, undefined, { signal: grant.signal });
   }
-  await assert.rejects(work, (error) => lossIn(error)?.reason === "lease_ended");
+  await assert.rejects(work, (error) => lossIn(error)?.reason === "broken");
 });
 
 test("a signal withdraws the request", async () => {
@@ -109,7 +358,7 @@ test("a signal withdraws the request", async () => {
 });
 
 test("the last good addresses outlive the DNS", async (t) => {
-  const { Name } = await import(new URL("node_modules/lockstep-client/dist/names.js", import.meta.url).href);
+  const { Name } = await import(new URL("names.js", import.meta.url).href);
   const [name, good] = [new Name("n1.test:7411"), [{ address: "10.0.0.1", family: 4 }]];
   let answer = (): Promise<unknown> => Promise.resolve(good);
   t.mock.method(dns.promises, "lookup", () => answer());

@@ -1,9 +1,10 @@
 // The processes of e2e/clients_*_test.go. client/python/tests/driver.py does the same.
 
+import assert from "node:assert";
 import { once } from "node:events";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Client, ConfigError, lock, LockstepError, lossIn } from "lockstep-client";
+import { Client, client, ConfigError, lock, LockstepError, lossIn } from "lockstep-client";
 
 async function line() {
   await once(process.stdin, "data");
@@ -36,6 +37,7 @@ const roles: Record<string, (...args: string[]) => Promise<void>> = {
 
   /** Holds a lock until a line arrives. */
   async hold(path, ttl) {
+    client.closeOnSignals();
     {
       await using grant = await lock(path, { ttlMs: Number(ttl) * 1000, marginMs: Number(ttl) * 250, value: "mine" });
       grant.signal.onabort = () => console.log(`lost ${grant.signal.reason.reason} ${Date.now()} ${Math.floor(grant.remainingMs())}`);
@@ -48,6 +50,44 @@ const roles: Record<string, (...args: string[]) => Promise<void>> = {
   /** Waits for a lock as long as a node serves the request. */
   async wait(path, timeout) {
     await using _ = await new Client({ timeoutMs: Number(timeout) * 1000 }).lock(path);
+  },
+
+  /** Waits ten times at once for a lock. */
+  async queue(path) {
+    await Promise.all(Array.from({ length: 10 }, () => lock(path, { ttlMs: 4000 }, (grant) => grant.check())));
+  },
+
+  /** Takes locks in many ways and gives up many requests. Then it keeps its session until a line arrives. */
+  async churn(path) {
+    let inside = 0;
+    async function step() {
+      inside++;
+      await sleep(2);
+      assert.equal(inside--, 1);
+    }
+    async function work(_: unknown, worker: number) {
+      for (let i = 0; i < 30; i++) {
+        const signal = worker % 2 ? AbortSignal.timeout(i * 5) : undefined;
+        const options = { holdMs: i % 3 ? 600_000 : undefined, value: i % 5 ? "" : "mine", signal };
+        await lock([`${path}/a`, `${path}/b`].slice(0, 1 + (i % 2)), options, step).catch((error) => assert.equal(error, signal?.reason));
+      }
+    }
+    await Promise.all(Array.from({ length: 8 }, work));
+    console.log("done");
+    await line();
+  },
+
+  /** Prints the leaders of an election. */
+  async observe(path) {
+    for await (const leader of client.observe(path)) console.log(`leader ${leader?.name ?? "none"}`);
+  },
+
+  /** Takes and frees a lock as often as each line says. */
+  async pairs(path) {
+    for await (const count of process.stdin) {
+      for (let i = Number(String(count)); i > 0; i--) await lock(path, () => {});
+      console.log("done");
+    }
   },
 
   /** Prints the configuration of each case. */

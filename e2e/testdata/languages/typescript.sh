@@ -1,7 +1,8 @@
-# Compiles pay.ts together with a copy of the client. A package can import itself by its name.
+# Builds a copy of the client, and compiles pay.ts with it.
 set -eu
 mkdir client
-for file in src package.json package-lock.json tsconfig.json; do cp -R "$CLIENTS/typescript/$file" client; done
-mv pay.ts client/src
+for file in src build.mjs package.json package-lock.json tsconfig.json; do cp -R "$CLIENTS/typescript/$file" client; done
 for package in . client; do (cd $package && npm ci --prefer-offline --no-audit --no-fund); done
-client/node_modules/.bin/tsc -p client
+ln -s ../client node_modules/lockstep-client
+mv pay.ts pay.mts
+client/node_modules/.bin/tsc --strict --skipLibCheck --target es2022 --module nodenext pay.mts

@@ -3,7 +3,7 @@
 import dns, { type LookupAddress } from "node:dns";
 import type { LookupFunction } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
-import { splitAddress } from "./files.js";
+import { splitAddress } from "../address.js";
 
 const PATIENCE_MS = 50;
 const REFRESH_EVERY_MS = 30_000;

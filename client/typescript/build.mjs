@@ -1,0 +1,23 @@
+// Writes dist as CommonJS, which Node.js uses also for `import`, so that a process has one client, and as ES modules for bundlers.
+// The code of the worker thread becomes a string: a file of its own would be missing in the bundle of a program.
+
+import { readFileSync, rmSync } from "node:fs";
+import { buildSync } from "esbuild";
+
+const common = { bundle: true, platform: "node", target: "node20", keepNames: true };
+const worker = buildSync({ ...common, entryPoints: ["src/worker/main.ts"], write: false }).outputFiles[0].text;
+
+rmSync("dist", { recursive: true, force: true });
+for (const [format, extension] of Object.entries({ cjs: "js", esm: "mjs" })) {
+  buildSync({
+    ...common,
+    format,
+    entryPoints: ["src/index.ts"],
+    outfile: `dist/index.${extension}`,
+    define: { WORKER_SOURCE: JSON.stringify(worker) },
+    // Its build for Node.js calls require(), which a bundle of ES modules lacks.
+    alias: { yaml: "./node_modules/yaml/browser/index.js" },
+    footer: { js: `/*! This file includes the package yaml.\n\n${readFileSync("node_modules/yaml/LICENSE", "utf8")}*/` },
+  });
+  buildSync({ ...common, format, entryPoints: ["src/testing.ts"], outfile: `dist/testing.${extension}`, external: ["lockstep-client"] });
+}

@@ -1,0 +1,191 @@
+// A client's line to the worker thread. All clients of a thread share one worker.
+
+import { setImmediate } from "node:timers";
+import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from "node:worker_threads";
+import { budget } from "./budget.js";
+import type { Span } from "./clock.js";
+import * as errors from "./errors.js";
+import type { Hold } from "./grant.js";
+import { type Message, RELEASE_PATIENCE_MS, type Requests, type Settings } from "./protocol.js";
+import type { Logger } from "./types.js";
+
+/** build.mjs defines it. */
+declare const WORKER_SOURCE: string;
+
+export const channels = new Set<Channel>();
+let worker: Worker | undefined;
+/** The process ends because it has nothing left to do. Otherwise its work may have been cut off, with writes still under way. */
+let finished = false;
+
+function beforeExit(): void {
+  finished = true;
+  setImmediate(() => (finished = false)).unref();
+}
+
+function atExit(): void {
+  for (const channel of channels) channel.closeNow(finished);
+}
+
+function startWorker(): Worker {
+  const started = new Worker(WORKER_SOURCE, { eval: true, execArgv: [], env: {}, name: "lockstep" }); // without the program's loaders
+  started.on("error", (bug) => {
+    if (started !== worker) return;
+    for (const channel of [...channels]) channel.end(`the worker thread has failed; please report this bug: ${bug.stack}`);
+  });
+  started.unref();
+  process.on("beforeExit", beforeExit).on("exit", atExit);
+  return started;
+}
+
+interface Pending {
+  method: keyof Requests;
+  resolve(result: any): void;
+  reject(error: unknown): void;
+}
+
+export class Channel {
+  readonly holds = new Map<number, Hold>();
+  readonly validities = new Map<number, Span>();
+  readonly #port: MessagePort;
+  readonly #logger: Logger;
+  readonly #mayWarn = budget();
+  readonly #pending = new Map<number, Pending>();
+  #lastID = 0;
+  #refs = 0;
+  #closed?: Promise<void>;
+
+  constructor(settings: Settings, logger: Logger) {
+    const { port1, port2 } = new MessageChannel();
+    this.#port = port1;
+    this.#logger = logger;
+    worker ??= startWorker();
+    worker.postMessage({ settings, port: port2 }, [port2]);
+    port1.on("message", (message) => this.#receive(message)).unref();
+    channels.add(this);
+  }
+
+  get open(): boolean {
+    return channels.has(this);
+  }
+
+  /** Returns the number of the request. `resolve` is called before any later message is read. */
+  send<M extends keyof Requests>(
+    method: M,
+    args: Parameters<Requests[M]>,
+    resolve: (result: ReturnType<Requests[M]>) => void,
+    reject: (error: unknown) => void,
+  ): number {
+    if (!this.open) throw new errors.ClosedError("the client is closed", "closed");
+    const id = ++this.#lastID;
+    this.#port.postMessage({ id, method, args });
+    this.#pending.set(id, { method, resolve, reject });
+    this.ref(1);
+    return id;
+  }
+
+  async call<M extends keyof Requests>(method: M, ...args: Parameters<Requests[M]>): Promise<ReturnType<Requests[M]>> {
+    return withStack(new Promise((resolve, reject) => this.send(method, args, resolve, reject)));
+  }
+
+  /** Withdraws a request, unless it has been answered. */
+  async withdraw(id: number, reason: unknown, notBefore?: Promise<unknown>): Promise<void> {
+    const pending = this.#take(id);
+    if (!pending) return;
+    await this.call("release", id).catch(() => {});
+    await notBefore;
+    pending.reject(reason);
+  }
+
+  /** Counts the reasons to keep the process alive. */
+  ref(change: number): void {
+    this.#refs += change;
+    if (this.#refs) this.#port.ref();
+    else this.#port.unref();
+  }
+
+  /** Reads the messages that have arrived while the event loop was busy. */
+  drain(): void {
+    for (let next; this.open && (next = receiveMessageOnPort(this.#port)); ) this.#receive(next.message);
+  }
+
+  warn(message: string): void {
+    if (this.#mayWarn()) this.#log("warn", message);
+  }
+
+  #log(level: keyof Logger, message: string): void {
+    try {
+      Promise.resolve(this.#logger[level](message)).catch(() => {});
+    } catch {
+      // A broken logger must not keep a holder from hearing of its loss.
+    }
+  }
+
+  /** Waiting callers hear of it only after `quietUntil`. */
+  close(quietUntil?: Promise<unknown>): Promise<void> {
+    this.#closed ??= this.#close(quietUntil);
+    return this.#closed;
+  }
+
+  async #close(quietUntil?: Promise<unknown>): Promise<void> {
+    const why = "the client is closed";
+    this.ref(1);
+    for (const [id, { method }] of [...this.#pending]) {
+      if (["acquire", "acquireLease", "adopt"].includes(method)) void this.withdraw(id, new errors.ClosedError(why, "closed"), quietUntil);
+    }
+    for (const hold of [...this.holds.values()]) hold.lose(why, "closed");
+    await Promise.all([...this.holds.values()].map((hold) => hold.stopped));
+    await this.call("close", []).catch(() => {});
+    this.end(why);
+  }
+
+  /** Blocks, because nothing asynchronous runs at the exit. Grants that are not released expire. */
+  closeNow(release: boolean): void {
+    const flag = new Int32Array(new SharedArrayBuffer(4));
+    this.#port.postMessage({ id: 0, method: "close", args: [release ? [] : [...this.holds.keys()], flag] });
+    Atomics.wait(flag, 0, 0, RELEASE_PATIENCE_MS);
+  }
+
+  end(why: string): void {
+    if (!channels.delete(this)) return;
+    for (const id of [...this.#pending.keys()]) this.#take(id)?.reject(new errors.ClosedError(why, "closed"));
+    for (const hold of [...this.holds.values()]) hold.lose(why, "closed");
+    this.#port.close();
+    if (channels.size) return;
+    void worker?.terminate();
+    worker = undefined;
+    process.off("beforeExit", beforeExit).off("exit", atExit);
+  }
+
+  #take(id: number): Pending | undefined {
+    const pending = this.#pending.get(id);
+    if (this.#pending.delete(id)) this.ref(-1);
+    return pending;
+  }
+
+  #receive(message: Message): void {
+    switch (message.kind) {
+      case "result":
+        return this.#take(message.id)?.resolve(message.result);
+      case "error":
+        return this.#take(message.id)?.reject(new errors[message.name as "LockstepError"](message.message, message.reason));
+      case "grant":
+        return this.holds.get(message.id)?.update(message.state);
+      case "log":
+        return this.#log(message.level, message.message);
+      case "session":
+        if (message.validity) this.validities.set(message.id, message.validity);
+        else this.validities.delete(message.id);
+        if (message.suspect) for (const hold of this.holds.values()) hold.update({});
+    }
+  }
+}
+
+/** Gives an error from the worker the stack of the calls that wait for it. */
+export async function withStack<T>(promise: Promise<T>): Promise<T> {
+  try {
+    return await promise;
+  } catch (error) {
+    if (error instanceof errors.LockstepError) Error.captureStackTrace(error, withStack);
+    throw error;
+  }
+}

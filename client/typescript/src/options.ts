@@ -1,0 +1,111 @@
+// Checks arguments, because JavaScript does not. No error contains a value, which may be a secret.
+
+import type { Terms } from "./protocol.js";
+import type { ClientOptions, LockOptions } from "./types.js";
+
+export const DAY_MS = 86_400_000;
+export const DEFAULT_TTL_MS = 30_000;
+const MAX_VALUE = 4096;
+
+type Check = (value: unknown, name: string) => void;
+
+function must(be: string, test: (value: any) => boolean): Check {
+  return (value, name) => {
+    if (!test(value)) throw new TypeError(`${name} must be ${be}`);
+  };
+}
+
+export function ms(least: number, most: number): Check {
+  return (value, name) => {
+    if (typeof value !== "number") throw new TypeError(`${name} must be a number of milliseconds`);
+    if (!(least <= value && value <= most)) throw new RangeError(`${name} is ${value}: want ${least} to ${most} milliseconds`);
+  };
+}
+
+export const text = must("a string", (value) => typeof value === "string");
+export const flag = must("true or false", (value) => typeof value === "boolean");
+export const version = must("a bigint", (value) => typeof value === "bigint" || Number.isSafeInteger(value));
+const bytes = must("a string or a Uint8Array", (value) => typeof value === "string" || ArrayBuffer.isView(value));
+const integer = must("an integer", Number.isSafeInteger);
+
+export const LOCK: Record<keyof LockOptions, Check> = {
+  waitMs: (value, name) => value === Infinity || ms(0, 30 * DAY_MS)(value, name),
+  ttlMs: ms(3000, DAY_MS),
+  holdMs: ms(100, 30 * DAY_MS),
+  marginMs: ms(0, DAY_MS / 2),
+  shared: flag,
+  permits: integer,
+  of: integer,
+  value: bytes,
+  reentrant: flag,
+  within: must("a grant", (value) => typeof value?.check === "function"),
+  detached: flag,
+  signal: must("an AbortSignal", (value) => typeof value?.aborted === "boolean"),
+};
+
+export const CLIENT: Record<keyof ClientOptions, Check> = {
+  endpoints: must("an array of strings", (value) => Array.isArray(value) && value.every((one) => typeof one === "string")),
+  cluster: text,
+  ca: bytes,
+  cert: bytes,
+  key: bytes,
+  password: text,
+  serverName: text,
+  onlyEndpoints: flag,
+  data: text,
+  config: text,
+  label: text,
+  ttlMs: LOCK.ttlMs,
+  holdMs: LOCK.holdMs,
+  timeoutMs: ms(1, Infinity),
+  logger: must("an object with debug, info and warn", (value) => ["debug", "info", "warn"].every((level) => value?.[level])),
+};
+
+/** The options of other libraries. */
+const HINTS: Record<string, string> = { timeout: "waitMs", ifAvailable: "tryLock", mode: "shared", duration: "ttlMs or holdMs" };
+
+export function checkOptions<T extends object>(options: T, known: Record<string, Check>): T {
+  const names = () => Object.keys(known).join(", ");
+  if (Object.prototype.toString.call(options) !== "[object Object]") throw new TypeError(`options are an object with some of: ${names()}`);
+  for (const [name, value] of Object.entries(options)) {
+    if (!Object.hasOwn(known, name)) {
+      const hint = `${name}Ms` in known ? `${name}Ms` : HINTS[name];
+      throw new TypeError(`there is no option ${name}${hint ? `: use ${hint}` : ""}; the options are: ${names()}`);
+    }
+    if (value !== undefined) known[name]!(value, name);
+  }
+  return options;
+}
+
+/** Splits the arguments `[options], [callback]`. */
+export function optionsAndWork<T extends object, W>(args: unknown[], known: Record<string, Check>): [T, W | undefined] {
+  const work = typeof args.at(-1) === "function" ? args.at(-1) : undefined;
+  if (args.length > (work ? 2 : 1)) throw new TypeError("after the path come an object with options, a callback, or both in this order");
+  if (/GeneratorFunction/.test(Object.prototype.toString.call(work))) throw new TypeError("a generator would run after the release");
+  return [checkOptions((args[0] === work || args[0] === undefined ? {} : args[0]) as T, known), work as W];
+}
+
+export function checkPaths(paths: string | readonly string[]): string[] {
+  const all = [...new Set([paths].flat())];
+  for (const path of all.length ? all : [undefined]) text(path, "a path");
+  return all;
+}
+
+export function base64(value: string | Uint8Array): string {
+  bytes(value, "a value");
+  const data = Buffer.from(value);
+  if (data.length > MAX_VALUE) throw new RangeError(`the value has ${data.length} bytes: want at most ${MAX_VALUE}`);
+  return data.toString("base64");
+}
+
+export function termsOf(paths: string | readonly string[], options: LockOptions, defaults: ClientOptions): Terms {
+  const { waitMs = Infinity, ttlMs, holdMs = defaults.holdMs, marginMs, shared, permits = 1, of = 0, reentrant } = options;
+  if ((shared && of) || permits < 1 || permits > (of || 1)) {
+    throw new RangeError("a counting lock needs `of` and 1 to that many permits, and cannot be shared");
+  }
+  const value = base64(options.value ?? "");
+  if (value && (shared || of)) throw new RangeError("only an exclusive lock can have a value");
+  ms(0, Math.min(ttlMs ?? defaults.ttlMs ?? DEFAULT_TTL_MS, holdMs ?? Infinity) / 2)(marginMs ?? 0, "marginMs");
+  const mode = of ? { mode: "MODE_PERMIT", permits, of } : { mode: shared ? "MODE_SHARED" : "MODE_EXCLUSIVE" };
+  return { paths: checkPaths(paths), mode, waitMs, ttlMs, holdMs, marginMs, value, reentrant };
+}

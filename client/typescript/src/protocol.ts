@@ -1,0 +1,78 @@
+// The messages between the program's thread and the worker thread, which does all I/O.
+
+import type { Span } from "./clock.js";
+import type { Config, Fence, Lease, LockEvent, LockState, Logger, Value } from "./types.js";
+
+export const RELEASE_PATIENCE_MS = 2000;
+
+export const isPEM = (value: string) => value.includes("-----BEGIN");
+
+export interface Settings {
+  config: Config;
+  label: string;
+  ttlMs: number;
+  timeoutMs: number;
+}
+
+export interface Terms {
+  paths: string[];
+  mode: { mode: string; permits?: number; of?: number };
+  waitMs: number;
+  ttlMs?: number;
+  holdMs?: number;
+  marginMs?: number;
+  /** In base64. */
+  value?: string;
+  reentrant?: boolean;
+  campaign?: boolean;
+}
+
+/** What can change about a grant. */
+export interface GrantState {
+  hold?: Span;
+  /** The validity of an adopted lease. */
+  lease?: Span;
+  /** Why the service has ended the grant, or wants it back. */
+  mustStop?: [why: string, reason: string];
+  ended?: boolean;
+}
+
+export interface Granted extends GrantState {
+  fences: [string, Fence][];
+  marginMs: number;
+  /** The number under which the validity of its session is announced, or 0 for a lease. */
+  session: number;
+}
+
+/** The arguments and results of requests. A claim or a watch has the number of the request that began it. */
+export interface Requests {
+  acquire(terms: Terms, enclosing: number[]): Granted;
+  adopt(secret: string, marginMs: number): Granted;
+  acquireLease(terms: Terms): Lease;
+  /** Says that the program has the secret, so that the client no longer releases the lease. */
+  keepLease(claim: number): void;
+  /** Ends a claim or a watch. */
+  release(of: number): "done" | "taken" | "late";
+  extend(claim: number, holdMs: number): void;
+  setGrantValue(claim: number, value: string, untilReleased: boolean): bigint;
+  setValue(path: string, value: string, ifVersion?: string): bigint;
+  getValue(path: string): Value;
+  explain(path: string): LockState;
+  watch(path: string, recursive: boolean): void;
+  next(watch: number): LockEvent[];
+  /** Ends the sessions, except those of the claims to keep. It sets the flag when it is done. */
+  close(keep: number[], flag?: Int32Array): void;
+}
+
+export interface Request {
+  id: number;
+  method: keyof Requests;
+  args: unknown[];
+}
+
+export type Message =
+  | { kind: "result"; id: number; result: unknown }
+  | { kind: "error"; id: number; name: string; message: string; reason: string }
+  | { kind: "grant"; id: number; state: GrantState }
+  | { kind: "session"; id: number; validity?: Span; suspect?: boolean }
+  | { kind: "log"; level: keyof Logger; message: string };

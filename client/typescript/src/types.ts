@@ -1,0 +1,161 @@
+/** How to reach a cluster. */
+export interface Config {
+  /** Addresses of nodes, as host:port. */
+  readonly endpoints: readonly string[];
+  /** The name that the nodes must confirm, or empty. */
+  readonly cluster: string;
+  /** The cluster's authority: a PEM file, or its text. */
+  readonly ca: string;
+  /** The client's certificate: a PEM file, or its text. */
+  readonly cert: string;
+  /** Its key: a PEM file, or its text. */
+  readonly key: string;
+  /** Replaces cert and key. */
+  readonly password: string;
+  /** The name to ask for in TLS and HTTP, or empty. The certificate of the server must have it. */
+  readonly serverName: string;
+  /** Ignore the addresses that nodes tell, as behind a balancer or an ingress. */
+  readonly onlyEndpoints: boolean;
+}
+
+/** `console`, pino and winston fit. */
+export type Logger = Record<"debug" | "info" | "warn", (message: string) => unknown>;
+
+/** The client looks for missing ones in variables and files, as the command `lockstep` does. */
+export interface ClientOptions extends Partial<Omit<Config, "ca" | "cert" | "key">> {
+  ca?: string | Uint8Array;
+  cert?: string | Uint8Array;
+  key?: string | Uint8Array;
+  /** The data directory of `lockstepd dev`. */
+  data?: string;
+  /** A file to read instead of the usual configuration files. */
+  config?: string;
+  /** What listings show. The default names program, process and host. */
+  label?: string;
+  /** The default for locks: 30,000 unless it is set here. */
+  ttlMs?: number;
+  /** The default for locks: none unless it is set here. */
+  holdMs?: number;
+  /** A request fails with an UnavailableError if no node serves it for so long. The default is 30,000. */
+  timeoutMs?: number;
+  /** By default, warnings are process warnings, and NODE_DEBUG=lockstep shows the rest. */
+  logger?: Logger;
+}
+
+/** The terms of a request for locks. */
+export interface LockOptions {
+  /** How long to wait before a NotAcquiredError. The default is forever, and 0 does not wait. */
+  waitMs?: number;
+  /** How long the locks outlast a crash of this process: from 3,000 to a day. */
+  ttlMs?: number;
+  /** The longest hold. The locks end after this time, even if the process lives. */
+  holdMs?: number;
+  /** How long the work needs to stop. The default is a sixth of ttlMs or holdMs, and the maximum a half. */
+  marginMs?: number;
+  /** Admit other shared holders. */
+  shared?: boolean;
+  /** For a counting lock: the number of permits to take, by default 1. */
+  permits?: number;
+  /** For a counting lock: its total number of permits. */
+  of?: number;
+  /** The value of the first lock while it is held. */
+  value?: string | Uint8Array;
+  /** If an enclosing grant has the locks already, share it and its terms. */
+  reentrant?: boolean;
+  /** Count as nested in this grant. Calls within a callback are nested in its grant anyway. */
+  within?: Grant;
+  /** Do not count as nested in the enclosing callbacks, because they do not wait for this call. */
+  detached?: boolean;
+  /** Withdraws the request. It has no effect after the grant. */
+  signal?: AbortSignal;
+}
+
+/** What a resource needs to refuse a late write. */
+export interface Fence {
+  /** The fencing token. Send it with each write to a resource that checks it. */
+  readonly token: bigint;
+  /** The highest token that this grant excludes. */
+  readonly floor: bigint;
+}
+
+/**
+ * Locks that the program holds. Path, token and floor are those of the first lock of the request. If the program drops the grant,
+ * the client warns and releases the locks.
+ */
+export interface Grant extends Fence, AsyncDisposable {
+  readonly path: string;
+  /** Token and floor of each lock, by path. */
+  readonly fences: ReadonlyMap<string, Fence>;
+  /** Aborts with a LockLostError when the work must stop: at a loss, and at the release. */
+  readonly signal: AbortSignal;
+  /** Throws a LockLostError unless more than the margin remains. It sends nothing, and is right even while the event loop is blocked. */
+  check(): void;
+  /** Returns how long the program may still act, including the margin. */
+  remainingMs(): number;
+  /** Frees the locks, and then rejects with a LockLostError if they were lost. After 2 seconds it leaves the rest to the background. */
+  release(): Promise<void>;
+  /** Lets a grant with `holdMs` last for at least so long from now. Other grants need no extension. */
+  extend(holdMs: number): Promise<void>;
+  /**
+   * Writes the value of the first lock, which must be exclusive, and returns its version. With `untilReleased`, the value ends with
+   * the grant. That is the default if the request had a value, as in an election.
+   */
+  setValue(value: string | Uint8Array, options?: { untilReleased?: boolean }): Promise<bigint>;
+}
+
+/** Work under a lock. The lock is released when its result has settled. */
+export type Work<T> = (grant: Grant) => T | PromiseLike<T>;
+
+/** Locks that belong to whoever knows the secret. Nothing extends them until a process adopts them. */
+export interface Lease extends Fence {
+  readonly path: string;
+  /** It is not enumerable, so that logs leave it out. */
+  readonly secret: string;
+}
+
+/** What a lock stores. Without a value, it is empty and has the version 0. */
+export interface Value {
+  readonly data: Uint8Array;
+  /** The data as UTF-8. */
+  readonly text: string;
+  readonly version: bigint;
+  /** The token of the grant with which the value ends, or 0 if it stays. */
+  readonly token: bigint;
+}
+
+/** The winner of an election. Each later leader has a higher token. */
+export interface Leader {
+  readonly name: string;
+  readonly token: bigint;
+}
+
+/** A holder or a waiter. */
+export interface Party {
+  readonly label: string;
+  readonly principal: string;
+  readonly mode: string;
+  /** For how long it has held the lock, or waited. */
+  readonly ms: number;
+  /** 0 for a waiter. */
+  readonly token: bigint;
+}
+
+/** A lock at one moment. The waiters are the first 100, in the order in which they will be served. */
+export interface LockState {
+  readonly holders: Party[];
+  readonly waiters: Party[];
+  readonly value: Value;
+}
+
+/** A change of a lock. */
+export interface LockEvent {
+  /**
+   * A word such as "granted", "grant_ended", "value_set" or "value_cleared". "reset" comes first, and again if events were missed.
+   * It is followed by "listed" for each lock in use, with the token of its first holder, and "current".
+   */
+  readonly kind: string;
+  readonly path: string;
+  readonly token: bigint;
+  readonly value: Value;
+  readonly reason: string;
+}

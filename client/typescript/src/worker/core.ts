@@ -1,0 +1,155 @@
+// What one client has in the worker thread: its sessions, its claims and its watches.
+
+import { budget } from "../budget.js";
+import { left, now } from "../clock.js";
+import { RefusedError } from "../errors.js";
+import { type Message, RELEASE_PATIENCE_MS, type Requests, type Settings, type Terms } from "../protocol.js";
+import type { LockEvent } from "../types.js";
+import { SessionClaim } from "./acquire.js";
+import type { Claim } from "./claim.js";
+import { Adoption, LeaseRequest } from "./lease.js";
+import { Link, type Wanted } from "./link.js";
+import { explain, getValue, setValue } from "./reads.js";
+import { Session } from "./session.js";
+import { within } from "./signal.js";
+import { watch } from "./watch.js";
+
+const MAX_WAITING = 3500; // of the 4,096 that a session may have; the rest is for nested requests
+const IDLE_LASTS_MS = 60_000;
+const MAX_IDLE_SESSIONS = 2;
+const WITHDRAW_PATIENCE_MS = 500;
+
+/** A handler may return a function, whose result is then sent without a pause. */
+type Result<T> = Promise<T | (() => T)>;
+type Handlers = { [M in keyof Requests]: (id: number, ...args: Parameters<Requests[M]>) => Result<ReturnType<Requests[M]>> };
+
+/** Reports whether nothing uses a session that may have expired, in an outage or while the process was paused. */
+function isStale(session: Session): boolean {
+  if (session.writing || left(session.validity)) return false;
+  for (const holding of session.holdings) if (holding.users) return false;
+  return true;
+}
+
+export class Core implements Handlers {
+  readonly link: Link;
+  readonly claims = new Map<number, Claim>();
+  readonly mayExplain = budget();
+  readonly #watches = new Map<number, { stop: AbortController; events: AsyncGenerator<LockEvent[], void> }>();
+  readonly #sweeper = setInterval(() => this.#endIdleSessions(), IDLE_LASTS_MS / 6);
+  #sessions: Session[] = [];
+
+  constructor(
+    readonly settings: Settings,
+    readonly announce: (message: Message) => void,
+  ) {
+    this.link = new Link(settings.config, (level, message) => announce({ kind: "log", level, message }));
+  }
+
+  /** Returns the session for a new owner. */
+  session(ttlMs = this.settings.ttlMs): Session {
+    const found = this.#sessions.find((one) => one.ttlMs === ttlMs && !one.over && one.waiting < MAX_WAITING && !isStale(one));
+    if (found) return found;
+    this.#endIdleSessions();
+    this.#sessions.push(new Session(this.link, ttlMs, this.settings.label, this.announce));
+    return this.#sessions.at(-1)!;
+  }
+
+  async acquire(id: number, terms: Terms, enclosing: number[]) {
+    const outers = enclosing.flatMap((outer) => this.claims.get(outer) ?? []);
+    const claim = new SessionClaim(this, id, terms, outers);
+    await claim.begin();
+    return () => claim.describe();
+  }
+
+  async adopt(id: number, secret: string, marginMs: number) {
+    const claim = new Adoption(this, id, secret, marginMs);
+    await claim.begin();
+    return () => claim.describe();
+  }
+
+  async acquireLease(id: number, terms: Terms) {
+    const [claim, path] = [new LeaseRequest(this, id, terms), terms.paths[0]!];
+    await claim.begin();
+    return { path, ...claim.holding.fences.get(path)!, secret: claim.secret };
+  }
+
+  async keepLease(_: number, claim: number) {
+    this.claims.delete(claim);
+  }
+
+  async release(_: number, of: number) {
+    const [claim, watching] = [this.claims.get(of), this.#watches.get(of)];
+    this.#watches.delete(of);
+    watching?.stop.abort();
+    void watching?.events.return();
+    if (!claim) return "done";
+    const outcome = claim.end().then((intact) => (intact ? "done" : "taken"));
+    return within<ReturnType<Requests["release"]>>(claim.granted ? RELEASE_PATIENCE_MS : WITHDRAW_PATIENCE_MS, outcome, "late");
+  }
+
+  extend(_: number, of: number, holdMs: number) {
+    return this.#whileHeld(of, (claim, wanted) => claim.extend(holdMs, wanted));
+  }
+
+  setGrantValue(_: number, of: number, value: string, untilReleased: boolean) {
+    return this.#whileHeld(of, (claim, wanted) => claim.setValue(value, untilReleased, wanted));
+  }
+
+  setValue(_: number, path: string, data: string, ifVersion?: string) {
+    return this.#inTime((wanted) => setValue(this.session(), { path, data, ifVersion }, wanted));
+  }
+
+  getValue(_: number, path: string) {
+    return this.#inTime((wanted) => getValue(this.link, path, wanted));
+  }
+
+  explain(_: number, path: string) {
+    return this.#inTime((wanted) => explain(this.link, path, wanted));
+  }
+
+  async watch(id: number, path: string, recursive: boolean) {
+    const stop = new AbortController();
+    this.#watches.set(id, { stop, events: watch(this.link, path, recursive, stop.signal) });
+  }
+
+  async next(_: number, of: number) {
+    return (await this.#watches.get(of)?.events.next())?.value ?? [];
+  }
+
+  async close(id: number, keep: number[], flag?: Int32Array) {
+    clearInterval(this.#sweeper);
+    const [kept, used] = [new Set(keep), new Set(keep.map((of) => this.claims.get(of)?.session))];
+    const ending = [
+      ...[...this.#watches.keys()].map((of) => this.release(id, of)),
+      ...[...this.claims.values()].filter((claim) => !kept.has(claim.id)).map((claim) => claim.end()),
+      ...this.#sessions.filter((session) => !used.has(session)).map((session) => session.end()),
+    ];
+    await within(RELEASE_PATIENCE_MS, Promise.all(ending), []);
+    if (!flag) return this.link.close();
+    Atomics.store(flag, 0, 1);
+    Atomics.notify(flag, 0);
+  }
+
+  async #inTime<T>(request: (wanted: Wanted) => Promise<T>): Promise<T> {
+    let wanted = true;
+    const answered = request(() => wanted).then((result) => ({ result }));
+    const answer = await within(this.settings.timeoutMs, answered, undefined);
+    wanted = false;
+    if (!answer) throw this.link.unavailable();
+    return answer.result;
+  }
+
+  async #whileHeld<T>(of: number, request: (claim: Claim, wanted: Wanted) => Promise<T>): Promise<T> {
+    const claim = this.claims.get(of);
+    if (!claim?.wanted()) throw new RefusedError("the lock has ended", "not_holder");
+    return this.#inTime((wanted) => request(claim, () => wanted() && claim.wanted() && claim.timeLeft() > 0));
+  }
+
+  #endIdleSessions(): void {
+    this.#sessions = this.#sessions.filter((session) => !session.over);
+    const idle = this.#sessions.filter((session) => !(session.holdings.size || session.writing) || isStale(session));
+    for (const [rank, session] of idle.sort((a, b) => b.idleSince - a.idleSince).entries()) {
+      if (rank >= MAX_IDLE_SESSIONS || now() - session.idleSince > IDLE_LASTS_MS || isStale(session)) void session.end();
+    }
+  }
+}

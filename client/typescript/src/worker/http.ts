@@ -1,0 +1,182 @@
+// The Connect protocol with JSON, over kept HTTP/1.1 connections with TLS.
+
+import { readFileSync } from "node:fs";
+import type { ClientRequest, IncomingMessage } from "node:http";
+import { Agent, request } from "node:https";
+import { createSecureContext, type SecureContext } from "node:tls";
+import { splitAddress } from "../address.js";
+import * as errors from "../errors.js";
+import { isPEM } from "../protocol.js";
+import type { Config } from "../types.js";
+import { Name } from "./names.js";
+
+/** A message of api/lockstep/v1. */
+export type Json = any;
+
+/** Requests share so many connections. Heartbeats and streams do not wait for them. */
+export const CONNECTIONS = 6;
+const NODE_NAME = "node.lockstep.internal";
+const MAX_ANSWER = 64 << 20; // the state of a session with 100,000 locks
+const IDLE_LASTS_MS = 20_000;
+const TICK_MS = 250;
+const END_OF_STREAM = 2;
+
+const BY_REASON: Record<string, typeof errors.LockstepError> = {
+  "": errors.UnavailableError,
+  not_bound: errors.UnavailableError,
+  too_slow: errors.UnavailableError,
+  deadlock: errors.DeadlockError,
+  died: errors.DeadlockError,
+  version: errors.ValueChangedError,
+};
+const BY_CODE: Record<string, typeof errors.LockstepError> = {
+  unauthenticated: errors.DeniedError,
+  permission_denied: errors.DeniedError,
+  aborted: errors.NotAcquiredError,
+  resource_exhausted: errors.ExhaustedError,
+  invalid_argument: errors.RefusedError,
+  failed_precondition: errors.RefusedError,
+  not_found: errors.RefusedError,
+};
+
+/** Returns the error for a code of the Connect protocol. */
+export function errorFor(code = "", message = "the stream has ended", reason = ""): errors.LockstepError {
+  return new (BY_REASON[reason] ?? BY_CODE[code] ?? errors.UnavailableError)(message, reason);
+}
+
+/** Returns a function that reads renewed certificates. No error contains their text. */
+export function certificates(config: Config): () => SecureContext {
+  const given = [config.ca, config.cert, config.key].filter(Boolean);
+  let [context, loaded]: [SecureContext | undefined, string] = [undefined, ""];
+  return () => {
+    try {
+      const texts = given.map((value) => (isPEM(value) ? value : readFileSync(value, "utf8")));
+      if (!texts.every(isPEM)) throw new Error("a file is not PEM");
+      if (texts.join() !== loaded) context = createSecureContext({ ca: texts[0], cert: texts[1], key: texts[2] });
+      loaded = texts.join();
+    } catch (error) {
+      const files = given.filter((value) => !isPEM(value)).join(", ") || "that were given as text";
+      if (!context) throw new errors.ConfigError(`cannot use the certificates ${files}: ${(error as Error).message}`);
+    }
+    return context!;
+  };
+}
+
+export interface Exchange {
+  method: string;
+  body: Json;
+  session?: string;
+  /** For how long the node may be silent. */
+  timeoutMs: number;
+  /** Called several times a second while it is. */
+  onSilence(ms: number): void;
+  signal?: AbortSignal;
+}
+
+/** The connections to one node. */
+export class Connections {
+  readonly name: Name;
+  readonly #address: { host: string; port: number };
+  readonly #headers: Record<string, string>;
+  readonly #agent: Agent;
+  readonly #tls: () => SecureContext;
+
+  constructor(address: string, config: Config, tls: () => SecureContext) {
+    const servername = config.serverName || NODE_NAME;
+    this.name = new Name(address);
+    this.#address = splitAddress(address);
+    this.#tls = tls;
+    this.#headers = { Host: servername, "User-Agent": "lockstep-node" };
+    if (config.password) this.#headers.Authorization = `Bearer ${config.password}`;
+    this.#agent = new Agent({
+      keepAlive: true,
+      maxFreeSockets: CONNECTIONS + 1,
+      timeout: IDLE_LASTS_MS,
+      maxCachedSessions: 0, // a resumed session would keep a certificate that was renewed since
+      servername,
+      rejectUnauthorized: true,
+      ALPNProtocols: ["http/1.1"],
+      lookup: this.name.lookup,
+    });
+  }
+
+  closeIdle(): void {
+    for (const socket of Object.values(this.#agent.freeSockets).flat()) socket?.destroy();
+  }
+
+  closeAll(): void {
+    this.#agent.destroy();
+  }
+
+  async post(exchange: Exchange): Promise<Json> {
+    const parts = [];
+    let size = 0;
+    for await (const part of this.#body(exchange, "json", Buffer.from(JSON.stringify(exchange.body)))) {
+      parts.push(part);
+      size += part.length;
+      if (size > MAX_ANSWER) throw new Error("the answer is too large");
+    }
+    return JSON.parse(Buffer.concat(parts).toString());
+  }
+
+  /** Yields the messages of a stream, and throws at its end. */
+  async *stream(exchange: Exchange): AsyncGenerator<Json, never> {
+    const envelope = Buffer.from(`\0\0\0\0\0${JSON.stringify(exchange.body)}`);
+    envelope.writeUInt32BE(envelope.length - 5, 1);
+    let [parts, size, needed] = [[] as Buffer[], 0, 5];
+    for await (const part of this.#body(exchange, "connect+json", envelope)) {
+      parts.push(part);
+      size += part.length;
+      while (size >= needed) {
+        const buffer = parts.length > 1 ? Buffer.concat(parts) : parts[0]!;
+        needed = 5 + buffer.readUInt32BE(1);
+        if (needed > MAX_ANSWER) throw new Error("the answer is too large");
+        if (size < needed) break;
+        const message = JSON.parse(buffer.toString("utf8", 5, needed));
+        const { error, metadata } = message;
+        if (buffer[0]! & END_OF_STREAM) throw errorFor(error?.code, error?.message, metadata?.["Lockstep-Reason"]?.[0]);
+        [parts, size, needed] = [[buffer.subarray(needed)], size - needed, 5];
+        yield message;
+      }
+    }
+    throw new Error("the stream is broken");
+  }
+
+  async *#body(exchange: Exchange, media: string, body: Buffer): AsyncGenerator<Buffer> {
+    const sent = this.#request(exchange, media);
+    let silentMs = 0; // counted in ticks, so that a pause of the process is no silence of the node
+    const timer = setInterval(() => {
+      silentMs += TICK_MS;
+      if (silentMs >= exchange.timeoutMs) sent.destroy(new Error("no answer in time"));
+      else exchange.onSilence(silentMs);
+    }, TICK_MS);
+    try {
+      const response = await new Promise<IncomingMessage>((resolve, reject) => sent.on("error", reject).on("response", resolve).end(body));
+      if (response.statusCode !== 200) throw await refusal(response);
+      for await (const part of response) {
+        silentMs = -Infinity;
+        yield part;
+        silentMs = 0;
+        timer.refresh();
+      }
+    } finally {
+      clearInterval(timer);
+    }
+  }
+
+  #request({ method, session, signal }: Exchange, media: string): ClientRequest {
+    const agent = this.#agent;
+    if (!Object.values(agent.freeSockets).some((free) => free?.some((one) => !one.destroyed))) agent.options.secureContext = this.#tls();
+    const headers = { ...this.#headers, "Content-Type": `application/${media}`, ...(session && { "Lockstep-Session": session }) };
+    return request({ ...this.#address, method: "POST", path: `/lockstep.v1.${method}`, headers, agent, signal });
+  }
+}
+
+async function refusal(response: IncomingMessage): Promise<Error> {
+  let text = "";
+  for await (const part of response.setEncoding("utf8")) text = (text + part).slice(0, 1 << 20);
+  const reason = response.headers["lockstep-reason"];
+  if (!reason) return new errors.UnavailableError(`a proxy has answered with the status ${response.statusCode}`);
+  const { code, message } = JSON.parse(text);
+  return errorFor(code, message, String(reason));
+}

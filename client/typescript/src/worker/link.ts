@@ -1,0 +1,202 @@
+// Sends requests to one node, if possible the leader, and looks for another one when that fails or is silent.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import type { SecureContext } from "node:tls";
+import { now } from "../clock.js";
+import { ConfigError, DeniedError, LockstepError, RefusedError, UnavailableError } from "../errors.js";
+import type { Config, Logger } from "../types.js";
+import { certificates, CONNECTIONS, Connections, type Exchange, type Json } from "./http.js";
+import { Semaphore, Signal } from "./signal.js";
+
+export const RPC_TIMEOUT_MS = 3000; // a node itself retries for 2 s
+const SUSPECT_AFTER_MS = 750;
+const PROBE_EVERY_MS = 200;
+const HEAD_START_MS = 100;
+const STATUS_LASTS_MS = 30_000;
+
+export type Wanted = () => boolean;
+
+class Node extends Connections {
+  address = "";
+  failure?: Error;
+  probing = false;
+  probedAt = -Infinity;
+  answeredAt = -Infinity;
+  /** The term in which it last said that it leads, or 0. */
+  leadsIn = 0;
+}
+
+export const reasonOf = (error: unknown) => (error instanceof LockstepError ? error.reason : "");
+
+const isDown = (node: Node) => !!node.failure && reasonOf(node.failure) !== "busy";
+
+const isMismatch = (error?: NodeJS.ErrnoException) => error instanceof ConfigError || /CERT|ALERT|SIGNATURE/.test(error?.code ?? "");
+
+export class Link {
+  /** When a node last said that the cluster has a quorum. */
+  answeredAt = -Infinity;
+  epoch = "";
+  readonly #config: Config;
+  readonly #tls: () => SecureContext;
+  readonly #moved = new Signal();
+  readonly #slots = new Semaphore(CONNECTIONS);
+  #nodes: Node[] = [];
+  #node?: Node;
+  #searching = false;
+  #closed = false;
+
+  constructor(
+    config: Config,
+    readonly log: (level: keyof Logger, message: string) => void,
+  ) {
+    this.#config = config;
+    this.#tls = certificates(config);
+    this.#know(config.endpoints);
+  }
+
+  unavailable(): UnavailableError {
+    return new UnavailableError(`no node has served the request; see \`lockstep status\`: ${this.#failures() || "no answer in time"}`);
+  }
+
+  close(): void {
+    this.#closed = true;
+    for (const node of this.#nodes) node.closeAll();
+  }
+
+  /** Repeats a request until it is answered or refused. It throws an UnavailableError once the answer is no longer wanted. */
+  async call(method: string, body: Json, wanted: Wanted, session?: string): Promise<Json> {
+    for (let tries = 1; wanted() && !this.#closed; tries++) {
+      try {
+        const answer = await this.#slots.run(async () => wanted() && this.attempt(method, body, session));
+        if (answer) return answer;
+      } catch (error) {
+        if (!(error instanceof UnavailableError)) throw error;
+        await this.backOff(tries);
+      }
+    }
+    throw this.unavailable();
+  }
+
+  backOff(tries: number): Promise<void> {
+    return this.#moved.wait(Math.min(10 * tries * tries, 300) * (0.5 + Math.random() / 2));
+  }
+
+  /** Sends a request once. */
+  async attempt(method: string, body: Json, session?: string, timeoutMs = RPC_TIMEOUT_MS): Promise<Json> {
+    const node = await this.#choose();
+    try {
+      const answer = await node.post(this.#exchange(node, { method, body, session, timeoutMs }));
+      node.failure = undefined;
+      return answer;
+    } catch (error) {
+      throw this.#failed(node, error as Error);
+    }
+  }
+
+  /** Yields the messages of a stream, and throws at its end. */
+  async *stream(request: Omit<Exchange, "onSilence">): AsyncGenerator<Json, never> {
+    const node = await this.#choose();
+    try {
+      return yield* node.stream(this.#exchange(node, request));
+    } catch (error) {
+      throw request.signal?.aborted ? new UnavailableError("the stream is closed") : this.#failed(node, error as Error);
+    }
+  }
+
+  #exchange(node: Node, request: Omit<Exchange, "onSilence">): Exchange {
+    // Silence is usual for a request with a long timeout, such as a watch.
+    const patience = request.timeoutMs <= RPC_TIMEOUT_MS ? SUSPECT_AFTER_MS : 2000;
+    const onSilence = (ms: number) => {
+      if (node === this.#node && Math.min(ms, now() - node.answeredAt) >= patience) void this.#search();
+    };
+    return { ...request, onSilence };
+  }
+
+  async #choose(): Promise<Node> {
+    if (!this.#node || now() - this.#node.probedAt > STATUS_LASTS_MS) void this.#search();
+    while (!this.#node && (this.#searching || this.#nodes.some((node) => node.probing))) await this.#moved.wait(HEAD_START_MS);
+    if (!this.#node) throw this.#diagnosis();
+    return this.#node;
+  }
+
+  #failures(): string {
+    const describe = (error: NodeJS.ErrnoException) => error.message.trim() || error.code;
+    return this.#nodes.flatMap(({ address, failure }) => (failure ? `${address}: ${describe(failure)}` : [])).join("; ");
+  }
+
+  /** Tells wrong credentials, which no retry mends, from an outage. */
+  #diagnosis(): Error {
+    const denied = this.#nodes.find((node) => node.failure instanceof DeniedError)?.failure;
+    if (denied && !this.#node) return denied;
+    if (!this.#nodes.every((node) => isMismatch(node.failure))) return this.unavailable();
+    return new ConfigError(`check the endpoints and the certificates: ${this.#failures()}`);
+  }
+
+  #failed(node: Node, error: Error): Error {
+    if (error instanceof RefusedError) return error;
+    if (node !== this.#node) return this.unavailable();
+    node.failure = error;
+    // If the principal is only beyond its quota, a search would use that up, too.
+    if (isDown(node)) {
+      node.closeIdle(); // behind a balancer, new connections may reach another node
+      void this.#search();
+    }
+    return this.#diagnosis();
+  }
+
+  /** Asks the current node whether it leads, and all others unless it says so at once. Requests go on meanwhile. */
+  async #search(): Promise<void> {
+    if (this.#searching) return;
+    const began = now();
+    this.#searching = true;
+    void this.#probe(this.#node ?? this.#nodes[0]!);
+    await sleep(HEAD_START_MS);
+    if (!(this.#node?.leadsIn && this.#node.answeredAt > began)) for (const node of this.#nodes) void this.#probe(node);
+    this.#searching = false;
+  }
+
+  async #probe(node: Node): Promise<void> {
+    if (this.#closed || node.probing || now() - node.probedAt < PROBE_EVERY_MS) return;
+    node.probing = true;
+    node.probedAt = now();
+    try {
+      const { status } = await node.post(this.#exchange(node, { method: "ClusterService/GetStatus", body: {}, timeoutMs: RPC_TIMEOUT_MS }));
+      const { cluster } = this.#config;
+      if (cluster && cluster !== status.cluster) throw new ConfigError(`the node belongs to cluster ${status.cluster}, not to ${cluster}`);
+      await this.#learn(node, status);
+    } catch (error) {
+      node.failure = error as Error;
+      // A principal beyond its quota may still send heartbeats and releases.
+      if (!isDown(node) && this.#node && isDown(this.#node)) this.#move(node);
+    }
+    node.probing = false;
+  }
+
+  async #learn(node: Node, status: Json): Promise<void> {
+    node.answeredAt = now();
+    node.leadsIn = status.serving ? Number(status.term) : 0;
+    node.failure = status.quorum ? undefined : new UnavailableError("the node reaches no majority of the cluster");
+    if (status.quorum) [this.answeredAt, this.epoch] = [now(), `${status.clusterId}/${status.epoch}`];
+    const { endpoints, onlyEndpoints } = this.#config;
+    if (status.members && !onlyEndpoints) this.#know([...endpoints, ...status.members.map((member: Json) => member.address)]);
+    for (const known of this.#nodes) known.name.prefetch();
+    const leader = this.#nodes.find((known) => known.address === status.leader?.address);
+    if (leader && !node.leadsIn) {
+      void this.#probe(leader);
+      await sleep(HEAD_START_MS);
+    }
+    if (!this.#node || node.leadsIn > this.#node.leadsIn || (isDown(this.#node) && !node.failure)) this.#move(node);
+  }
+
+  #know(addresses: readonly string[]): void {
+    const create = (address: string) => Object.assign(new Node(address, this.#config, this.#tls), { address });
+    this.#nodes = [...new Set(addresses)].map((address) => this.#nodes.find((node) => node.address === address) ?? create(address));
+  }
+
+  #move(node: Node): void {
+    this.log(this.#node ? "info" : "debug", `using the node at ${node.address}`);
+    this.#node?.closeAll();
+    this.#node = node;
+    this.#moved.notify();
+  }
+}

@@ -1,0 +1,56 @@
+// Values, holders and waiters.
+
+import { now } from "../clock.js";
+import type { LockState, Party, Value } from "../types.js";
+import type { Json } from "./http.js";
+import type { Link, Wanted } from "./link.js";
+import type { Session } from "./session.js";
+
+export function valueOf({ value }: Json = {}): Value {
+  const data = Buffer.from(value?.data ?? "", "base64");
+  // The copy leaves out the rest of Node's pool of buffers.
+  return { data: new Uint8Array(data), text: data.toString(), version: BigInt(value?.version ?? 0), token: BigInt(value?.grant ?? 0) };
+}
+
+async function explanation(link: Link, path: string, limit: number, wanted: Wanted) {
+  const { lock, waiters = [], sessions = [] } = (await link.call("LockService/Explain", { path, limit }, wanted)).explanation;
+  const byNumber = new Map<string, Json>(sessions.map((one: Json) => [one.session, one]));
+  const party = (of: Json): Party => {
+    const { label = "", principal = "" } = byNumber.get(of.session) ?? {};
+    const ms = Math.max((lock.nowNs ?? 0) - (of.sinceNs ?? 0), 0) / 1e6;
+    return { label, principal, mode: of.mode.slice("MODE_".length).toLowerCase(), ms, token: BigInt(of.token ?? 0) };
+  };
+  return { lock, waiters: waiters as Json[], party };
+}
+
+export async function explain(link: Link, path: string, wanted: Wanted): Promise<LockState> {
+  const { lock, waiters, party } = await explanation(link, path, 100, wanted);
+  return { holders: (lock.holders ?? []).map(party), waiters: waiters.map((one) => party(one.waiter)), value: valueOf(lock) };
+}
+
+/** Returns a clause about the first holder that is in the way, or nothing. */
+export async function nameHolders(link: Link, paths: string[], wanted: Wanted): Promise<string> {
+  for (const path of [...paths.slice(0, 4), paths[0]!.replace(/\/[^/]*$/, "")]) {
+    const { lock, waiters, party } = await explanation(link, path, 1, wanted);
+    const grant = lock.holders?.[0] ?? waiters[0]?.inTheWay?.find((one: Json) => one.holder)?.holder;
+    if (!grant) continue;
+    const { ms, label } = party(grant);
+    return `; ${grant.path ?? path} has been held for ${Math.round(ms / 1000)} s by ${label || "a process that has ended"}`;
+  }
+  return "";
+}
+
+export async function getValue(link: Link, path: string, wanted: Wanted): Promise<Value> {
+  const { locks = [] } = (await link.call("LockService/ListLocks", { prefix: path, limit: 1 }, wanted)).lockList;
+  return valueOf(locks.find((lock: Json) => lock.path === path));
+}
+
+export async function setValue(session: Session, body: Json, wanted: Wanted): Promise<bigint> {
+  session.writing++;
+  try {
+    return BigInt((await session.send("LockService/SetValue", body, wanted)).valueSet.version ?? 0);
+  } finally {
+    session.writing--;
+    session.idleSince = now();
+  }
+}

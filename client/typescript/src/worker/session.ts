@@ -1,0 +1,354 @@
+// One session: its heartbeats, its numbered requests, and its grants. docs/protocol.md has the rules.
+
+import { randomBytes } from "node:crypto";
+import { HOLD_FACTOR, left, now, type Span, span } from "../clock.js";
+import { ConfigError, DeniedError, LockstepError, RefusedError, UnavailableError } from "../errors.js";
+import type { Message } from "../protocol.js";
+import type { Holding } from "./holding.js";
+import { CONNECTIONS, errorFor, type Json } from "./http.js";
+import { type Link, reasonOf, RPC_TIMEOUT_MS, type Wanted } from "./link.js";
+import { Semaphore, Signal } from "./signal.js";
+
+const WINDOW = 64;
+const GRACE = 0.05; // of the TTL; clocks that are off by 1 % need 2 %
+const KEEPALIVE_MS = 500;
+const MAX_HEARTBEAT_INTERVAL_MS = 10_000;
+const TICK_MS = 250; // timers do not notice that the machine was suspended
+const GONE = ["session_unknown", "session_expired", "session_superseded", "not_yours"];
+const WAIT_ENDS: Record<string, [string, string, string]> = {
+  wait_timed_out: ["aborted", "the wait is over", "timed_out"],
+  deadlock: ["aborted", "waiting would end in a deadlock: release your locks, then try again; see `lockstep deadlocks`", "deadlock"],
+  wounded: ["aborted", "an older request needs the lock first: release your locks, then try again", "deadlock"],
+  forbidden: ["permission_denied", "your principal has lost the right to acquire it", "forbidden"],
+};
+
+/** Turns END_REASON_HOLD_ENDED into hold_ended. */
+export const word = (name = "") => name.split("_").slice(2).join("_").toLowerCase();
+
+export const nanoseconds = (ms: number) => Math.round(ms * 1e6);
+
+const ordinal = (position: Json) => (BigInt(position?.index ?? 0) << 32n) + BigInt(position?.n ?? 0);
+
+const always = () => true;
+
+let sessions = 0;
+
+export class Session {
+  readonly number = ++sessions;
+  readonly holdings = new Set<Holding>();
+  validity = span();
+  heardAt = -Infinity;
+  answeredAt = -Infinity;
+  idleSince = now();
+  over = false;
+  waiting = 0;
+  writing = 0;
+  readonly #changed = new Signal();
+  readonly #ended = new Signal();
+  readonly #unanswered = new Set<number>();
+  readonly #turns = { ordinary: new Semaphore(CONNECTIONS), urgent: new Semaphore(CONNECTIONS) };
+  /** By sequence number. */
+  readonly #asking = new Map<number, Holding>();
+  /** By token. */
+  readonly #grants = new Map<string, Holding>();
+  #refusal?: unknown;
+  #header = "";
+  #stream = new AbortController();
+  #position: Json = {};
+  /** Acknowledged, but ahead of the events. */
+  #heartbeat?: { needs: bigint; validity: Span };
+  #sequence = 0;
+
+  constructor(
+    readonly link: Link,
+    readonly ttlMs: number,
+    label: string,
+    readonly announce: (message: Message) => void,
+  ) {
+    void this.#run(label);
+  }
+
+  /**
+   * Has a request take effect at most once. It throws an UnavailableError if the session is over, or if the answer is no longer
+   * wanted. A later request then cancels this one.
+   */
+  send(method: string, body: Json, wanted: Wanted): Promise<Json> {
+    return this.#numbered("ordinary", wanted, (header) => this.call(method, { ...body, header }, wanted));
+  }
+
+  async call(method: string, body: Json, wanted: Wanted): Promise<Json> {
+    try {
+      return await this.link.call(method, body, () => !this.over && wanted(), this.#header);
+    } catch (error) {
+      if (!GONE.includes(reasonOf(error))) throw error;
+      this.#expire();
+      throw new UnavailableError("the session has ended");
+    }
+  }
+
+  /** Asks for locks. The outcome goes to the holding. */
+  acquire(holding: Holding, body: Json, wanted: Wanted): void {
+    this.#numbered("ordinary", wanted, (header) => this.#ask(holding, { ...body, header })).catch((error) => {
+      this.#settle(holding, error instanceof UnavailableError ? undefined : error);
+    });
+  }
+
+  /** Withdraws a request, or releases its grants. It returns false if the service had taken one of them away. */
+  async free(holding: Holding): Promise<boolean> {
+    let intact = true;
+    if (!holding.sequence) holding.settle(); // it was never sent
+    while (!holding.settled && !holding.queued) await holding.changed.wait();
+    if (!holding.settled) {
+      const answer = await this.#insist("LockService/Cancel", { target: holding.sequence });
+      if (answer?.cancelled?.outcome === "OUTCOME_WITHDRAWN") this.#settle(holding); // otherwise the events tell how the wait has ended
+    }
+    while (!holding.settled) await holding.changed.wait();
+    for (const path of holding.fences.keys()) {
+      this.#grants.delete(holding.names(path).token);
+      if (!(await this.#insist("LockService/Release", holding.names(path)))) intact = false;
+    }
+    this.holdings.delete(holding);
+    this.idleSince = now();
+    return intact;
+  }
+
+  /** Frees all that the session has, also after an outage, during which it does not expire. Nothing may rely on it any longer. */
+  async end(): Promise<void> {
+    const header = { sequence: this.#sequence + 1, acknowledgedThrough: this.#sequence };
+    this.#expire();
+    if (this.#header) await this.link.call("SessionService/EndSession", { header }, always, this.#header).catch(() => {});
+  }
+
+  /** Urgent requests free something, and do not wait behind the others. */
+  #numbered<T>(turn: "ordinary" | "urgent", wanted: Wanted, send: (header: Json) => Promise<T>): Promise<T> {
+    return this.#turns[turn].run(async () => {
+      while (!this.over && (!this.#header || this.#sequence - this.#acknowledged() >= WINDOW)) await this.#changed.wait();
+      if (this.over) throw this.#refusal ?? new UnavailableError("the session has ended");
+      if (!wanted()) throw this.link.unavailable();
+      const sequence = ++this.#sequence;
+      this.#unanswered.add(sequence);
+      try {
+        return await send({ sequence, acknowledgedThrough: this.#acknowledged(), seenThrough: this.#position });
+      } finally {
+        this.#answered(sequence);
+      }
+    });
+  }
+
+  /** Sends a request that is harmless to repeat, even if the credentials fail for a while. It returns null for a refusal. */
+  async #insist(method: string, body: Json): Promise<Json> {
+    while (!this.over) {
+      try {
+        return await this.#numbered("urgent", always, (header) => this.call(method, { ...body, header }, always));
+      } catch (error) {
+        if (error instanceof RefusedError && !(error instanceof DeniedError)) return null;
+        if (!this.over) await this.#ended.wait(1000);
+      }
+    }
+    return {};
+  }
+
+  /** Once sent, a request for locks is repeated until its outcome is known, so that no grant is left behind. */
+  async #ask(holding: Holding, body: Json): Promise<void> {
+    const open = () => this.#unanswered.has(holding.sequence);
+    holding.sequence = body.header.sequence;
+    holding.sent = span();
+    this.#asking.set(holding.sequence, holding);
+    if (holding.waitUntil) body.waitNs = nanoseconds(Math.max(holding.waitUntil - now(), 1));
+    while (open()) {
+      try {
+        await this.call("LockService/Acquire", body, open);
+        while (open()) await this.#changed.wait(); // a success counts only at its place among the events
+      } catch (error) {
+        if (!open()) break;
+        if (!(error instanceof ConfigError) && reasonOf(error) !== "unauthenticated") throw error;
+        holding.reject(error); // this says nothing about earlier copies
+        await this.#ended.wait(1000);
+      }
+    }
+  }
+
+  #acknowledged(): number {
+    return (this.#unanswered.values().next().value ?? this.#sequence + 1) - 1;
+  }
+
+  #answered(sequence: number): void {
+    if (!this.#unanswered.delete(sequence)) return;
+    this.answeredAt = now();
+    this.#changed.notify();
+  }
+
+  #settle(holding: Holding, error?: unknown): void {
+    this.#asking.delete(holding.sequence);
+    holding.settle(error);
+  }
+
+  #expire(): void {
+    if (this.over) return;
+    this.over = true;
+    for (const holding of this.holdings) {
+      holding.end("its session has ended", "session_expired");
+      this.#settle(holding, this.#refusal);
+    }
+    this.#heartbeat = undefined;
+    this.validity = span();
+    this.announce({ kind: "session", id: this.number });
+    this.#unanswered.clear();
+    this.#stream.abort();
+    this.#changed.notify();
+    this.#ended.notify();
+  }
+
+  #validate(validity: Span): void {
+    this.validity = validity;
+    this.announce({ kind: "session", id: this.number, validity, suspect: left(validity) <= this.ttlMs / 2 });
+  }
+
+  async #run(label: string): Promise<void> {
+    const [secret, sent] = [randomBytes(18), span(this.ttlMs * (1 - GRACE))];
+    const body = { secret: secret.toString("base64"), ttlNs: nanoseconds(this.ttlMs), graceNs: nanoseconds(this.ttlMs * GRACE), label };
+    try {
+      const { session } = (await this.call("SessionService/OpenSession", body, always)).sessionOpened;
+      this.link.log("debug", `opened session ${session} with a TTL of ${this.ttlMs} ms`);
+      this.#header = `${session}.1.${secret.toString("hex")}`;
+    } catch (error) {
+      if (!(error instanceof UnavailableError)) this.#refusal = error;
+      this.#expire();
+    }
+    if (this.over) return;
+    this.#validate(sent);
+    this.#changed.notify();
+    await Promise.all([this.#follow(), this.#sendHeartbeats(sent)]);
+  }
+
+  async #sendHeartbeats(sent: Span): Promise<void> {
+    const interval = Math.min(this.ttlMs / 6, MAX_HEARTBEAT_INTERVAL_MS);
+    for (let tries = 0; !this.over; ) {
+      const dueIn = interval - (sent.length - left(sent));
+      if (dueIn > 0) {
+        await this.#ended.wait(Math.min(dueIn, TICK_MS));
+        continue;
+      }
+      if (!tries && left(this.validity) <= this.ttlMs / 2) this.#validate(this.validity); // the machine may have been suspended
+      const next = span(sent.length);
+      if (await this.#sendHeartbeat(next).catch((error) => this.#handle(error))) [sent, tries] = [next, 0];
+      else await this.link.backOff(++tries);
+    }
+  }
+
+  async #sendHeartbeat(validity: Span): Promise<boolean> {
+    const timeoutMs = Math.min(Math.max(this.ttlMs / 5, 1000), RPC_TIMEOUT_MS);
+    const [result] = (await this.link.attempt("SessionService/SendHeartbeats", {}, this.#header, timeoutMs)).heartbeatReply.results;
+    if (["STATE_GONE", "STATE_SUPERSEDED"].includes(result.state)) this.#expire();
+    if (result.state === "STATE_NOT_BOUND") this.#stream.abort(); // the next stream binds the session, or learns why it cannot
+    if (result.state !== "STATE_ALIVE" || this.over) return false;
+    this.#heartbeat = { needs: ordinal(result.grantsPosition), validity };
+    this.#advance(this.#position);
+    // A busy leader lengthens TTLs. This client never relies on that, so it can agree at once to go back.
+    const { offeredTtlNs: ttlNs, offeredGraceNs: graceNs, ttlVersion: version } = result;
+    if (ttlNs) this.send("SessionService/ShortenTTL", { ttlNs, graceNs, version }, always).catch(() => {});
+    return true;
+  }
+
+  #handle(error: unknown): void {
+    if (!(error instanceof LockstepError)) throw error;
+    if (GONE.includes(error.reason)) this.#expire();
+    else if (error instanceof ConfigError || error instanceof DeniedError) for (const holding of this.holdings) holding.reject(error);
+  }
+
+  /** A heartbeat counts only when the client knows all changes to the grants before it. */
+  #advance(position: Json): void {
+    if (ordinal(position) > ordinal(this.#position)) this.#position = position;
+    if (!this.#heartbeat || this.#heartbeat.needs > ordinal(this.#position)) return;
+    this.#validate(this.#heartbeat.validity);
+    this.#heartbeat = undefined;
+  }
+
+  async #follow(): Promise<void> {
+    const request = { method: "SessionService/Follow", body: { keepaliveMs: KEEPALIVE_MS }, session: this.#header };
+    for (let tries = 0; !this.over; await this.link.backOff(++tries)) {
+      this.#stream = new AbortController();
+      try {
+        for await (const message of this.link.stream({ ...request, timeoutMs: RPC_TIMEOUT_MS, signal: this.#stream.signal })) {
+          this.#apply(message);
+          [this.heardAt, tries] = [now(), 0];
+        }
+      } catch (error) {
+        this.#handle(error);
+      }
+    }
+  }
+
+  #apply({ answer, sessionState, sessionEvents }: Json): void {
+    if (answer) {
+      this.#applyAnswer(answer);
+      this.#advance(Object.values<Json>(answer).find((body) => body.position)?.position);
+    }
+    if (sessionState) {
+      this.#applyState(sessionState);
+      this.#advance(sessionState.position);
+    }
+    for (const event of sessionEvents?.events ?? []) {
+      this.#applyEvent(event);
+      this.#advance(event.position);
+    }
+  }
+
+  #applyAnswer({ sequence, refusal, granted }: Json): void {
+    const holding = this.#asking.get(Number(sequence));
+    if (!holding || refusal) return; // the response to the request tells a refusal
+    this.#answered(holding.sequence);
+    if (!granted) {
+      holding.queued = true;
+      holding.changed.notify();
+      return;
+    }
+    if (granted.holdRemainingNs) holding.update({ hold: { ...holding.sent!, length: (granted.holdRemainingNs / 1e6) * HOLD_FACTOR } });
+    for (const grant of [granted.grant, ...(granted.and ?? [])]) this.#grant(holding, grant);
+  }
+
+  #grant(holding: Holding, grant: Json): void {
+    holding.add(grant);
+    this.#grants.set(grant.token, holding);
+    if (holding.fences.size === holding.paths.length) this.#settle(holding);
+  }
+
+  #endWait(holding: Holding, outcome: Json): void {
+    const known = WAIT_ENDS[word(outcome.reason)];
+    this.#settle(holding, known && errorFor(...known));
+  }
+
+  #applyEvent(event: Json): void {
+    const [kind, asking, held] = [word(event.kind), this.#asking.get(Number(event.sequence)), this.#grants.get(event.token)];
+    if (kind === "granted" && asking) this.#grant(asking, event);
+    else if (kind === "wait_ended" && asking) this.#endWait(asking, event);
+    else if (kind === "revoking") held?.revoke(why(event));
+    else if (kind === "grant_ended") held?.end(why(event), word(event.reason));
+    else if (["session_expired", "session_ended", "session_gone", "session_taken_over"].includes(kind)) this.#expire();
+  }
+
+  /** Makes up for all that the client has missed without a stream. */
+  #applyState(state: Json): void {
+    if (state.session.state === "SESSION_STATE_KIND_EXPIRED") return this.#expire();
+    for (const answer of state.answers ?? []) this.#applyAnswer(answer);
+    const grants = new Map<string, Json>(state.grants?.map(({ grant }: Json) => [grant.token, grant]));
+    for (const outcome of state.ended ?? []) {
+      const holding = this.#asking.get(Number(outcome.sequence));
+      if (!holding) continue;
+      for (let i = 0n; outcome.token && i < holding.paths.length; i++) {
+        const grant = grants.get(String(BigInt(outcome.token) + i));
+        if (grant) this.#grant(holding, grant);
+      }
+      this.#endWait(holding, outcome);
+    }
+    for (const [token, holding] of this.#grants) {
+      if (!grants.has(token)) holding.end("it has ended while this client had no connection", "not_holder");
+      else if (grants.get(token).revocation) holding.revoke("it is being revoked");
+    }
+  }
+}
+
+function why({ revoker, reason }: Json): string {
+  if (revoker) return `${revoker.principal} has taken it away (${revoker.reason ?? "no reason given"})`;
+  return `the service has ended it: ${word(reason).replaceAll("_", " ")}`;
+}
