@@ -46,6 +46,8 @@ edit null 's/ca.pem/null/'
 edit port 's/:7411//'
 edit text 's/endpoints:.*/endpoints: a:1/'
 edit empty d
+edit proxy $'s/^    key:.*/&\\\n    server-name: locks.example.com\\\n    only-endpoints: true/'
+edit content 's/ca.pem/"-----BEGIN x"/'
 `
 
 // clientSetting is the input of a search for the configuration.
@@ -66,6 +68,8 @@ type clientSetting struct {
 type clientFinding struct {
 	Endpoints                     []string
 	Cluster, CA, Cert, Key, Error string
+	ServerName                    string
+	OnlyEndpoints                 bool
 }
 
 func drawClientSetting(rng *rand.Rand, dir string) (s clientSetting) {
@@ -85,6 +89,7 @@ func drawClientSetting(rng *rand.Rand, dir string) (s clientSetting) {
 		locate.EnvEndpoints: oneIn(4, "e:1", " e:1, ,f:2", "no-port"), locate.EnvData: oneIn(4, "@/other", "../checkout/data", "absent"),
 		locate.EnvCluster: oneIn(4, "orders", "123", "billing"), locate.EnvConfig: oneIn(4, files...),
 		locate.EnvCA: "", locate.EnvCert: "", locate.EnvKey: "",
+		locate.EnvServerName: oneIn(8, "a.example", "b", "no name"), locate.EnvOnlyEndpoints: oneIn(8, "true", "false", "yes"),
 	}
 	o := &s.Options
 	o.Endpoints, o.Data = strings.Fields(oneIn(5, "o:1 p:2")), oneIn(8, "@/other")
@@ -119,7 +124,10 @@ func (s clientSetting) find(t *testing.T) clientFinding {
 		require.NoError(t, err)
 		return path
 	}
-	return clientFinding{found.Endpoints, found.Cluster.Value, full(found.CA), full(found.Cert), full(found.Key), ""}
+	return clientFinding{
+		Endpoints: found.Endpoints, Cluster: found.Cluster.Value, CA: full(found.CA), Cert: full(found.Cert), Key: full(found.Key),
+		ServerName: found.ServerName.Value, OnlyEndpoints: found.OnlyEndpoints.Value == "true",
+	}
 }
 
 func clientsFindWhatGoFinds(t *testing.T, all []installedClient) {

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -20,29 +21,27 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/e2e/harness"
-	"lockstep/engine"
 )
 
 func (l installedClient) countsWhileLeadersDie(t *testing.T) {
 	t.Helper()
-	c, dir := harness.StartCluster(t, harness.Options{}), t.TempDir()
+	countWhileLeadersDie(t, harness.StartCluster(t, harness.Options{}), nil, slices.Repeat([]installedClient{l}, 20), 150, 450, 750)
+}
+
+// countWhileLeadersDie lets one process of each client add 50 to a counter, and kills the leader at the given counts.
+func countWhileLeadersDie(t *testing.T, c *harness.Cluster, env []string, clients []installedClient, kills ...int) {
+	t.Helper()
+	dir, total := t.TempDir(), 50*len(clients)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "counter"), []byte("0000"), 0o600))
-	counter := func() int {
-		text, err := os.ReadFile(filepath.Join(dir, "counter"))
-		require.NoError(t, err)
-		n, err := strconv.Atoi(string(text))
-		require.NoError(t, err)
-		return n
-	}
+	counter := func() int { return readCounter(t, filepath.Join(dir, "counter")) }
 	// A holder pauses if the count gets far ahead of a kill. So each kill falls into the run, however slow this test is.
-	kills := []int{150, 450, 750}
 	pause := func(kill int) string { return filepath.Join(dir, fmt.Sprint("pause-", kill+200)) }
 	for _, kill := range kills {
 		require.NoError(t, os.WriteFile(pause(kill), nil, 0o600))
 	}
-	processes := make([]*harness.Process, 20)
-	for i := range processes {
-		processes[i] = l.start(t, c.Data, nil, "driver", "count", dir, strconv.Itoa(i))
+	processes := make([]*harness.Process, len(clients))
+	for i, l := range clients {
+		processes[i] = l.start(t, c.Data, env, "driver", "count", dir, strconv.Itoa(i))
 	}
 	for _, p := range processes {
 		p.Line(t, "ready")
@@ -55,14 +54,14 @@ func (l installedClient) countsWhileLeadersDie(t *testing.T) {
 		leader := c.WaitLeader(t)
 		leader.Kill(t)
 		t.Logf("killed %s at %d", leader.Name, counter())
-		require.Less(t, counter(), 1000)
+		require.Less(t, counter(), total)
 		require.NoError(t, os.Remove(pause(kill)))
 		leader.Start(t)
 	}
 	validities := reportedValidities(t, processes)
 	require.NoError(t, validities.Check())
-	require.Len(t, validities.All(), 1000)
-	require.Equal(t, 1000, counter())
+	require.Len(t, validities.All(), total)
+	require.Equal(t, total, counter())
 }
 
 // reportedValidities waits for the processes. They all read the same monotonic clock.
@@ -93,31 +92,50 @@ func clientsLeaveAFrozenNode(t *testing.T, all []installedClient) {
 	observer, env := c.Client(t), []string{"LOCKSTEP_ENDPOINTS=" + leader.Address}
 	var processes []*harness.Process
 	for _, l := range all {
-		holder := l.start(t, c.Data, env, "driver", "hold", "/"+l.name, "16")
+		holder := l.start(t, c.Data, env, "driver", "hold", "/"+l.name, "8")
 		holder.Line(t, "holds ")
-		processes = append(processes, holder, l.start(t, c.Data, env, "driver", "hold", "/"+l.name, "16"))
+		processes = append(processes, holder, l.start(t, c.Data, env, "driver", "hold", "/"+l.name, "8"))
 	}
 	harness.Eventually(t, "the waiters", func() bool { return len(waitersBelow(t, observer, "/")) == len(all) })
-	places := waitersBelow(t, observer, "/")
-	logTime := func() (latest time.Duration) {
-		for _, n := range c.Followers(leader) {
-			if s := c.Status(n); s != nil {
-				latest = max(latest, time.Duration(s.LogTime))
-			}
-		}
-		return latest
+	var watchers []*harness.Process
+	for _, l := range all {
+		watchers = append(watchers, l.start(t, c.Data, env, "driver", "observe", "/"+l.name))
+		watchers[len(watchers)-1].Line(t, "leader mine")
 	}
+	places := waitersBelow(t, observer, "/")
 
 	leader.Process.Signal(t, syscall.SIGSTOP)
-	frozen := logTime()
-	harness.Eventually(t, "the end of unrepeated requests", func() bool {
-		time.Sleep(100 * time.Millisecond)
-		return logTime() > frozen+engine.ClaimWithin+time.Second || len(waitersBelow(t, observer, "/")) < len(all)
-	})
+	time.Sleep(12 * time.Second) // an election and a TTL
 	require.Equal(t, places, waitersBelow(t, observer, "/"))
 	for _, p := range processes {
 		p.Send("")
 		p.Line(t, "released")
+	}
+	for _, p := range watchers {
+		harness.Eventually(t, "all leaders", func() bool { return len(p.Lines()) >= 4 })
+		require.Equal(t, []string{"leader mine", "leader none", "leader mine", "leader none"}, p.Lines())
+	}
+}
+
+// clientsThatArePausedCostOneTTL stops a process with ten waiters. When it goes on, they queue again.
+func clientsThatArePausedCostOneTTL(t *testing.T, all []installedClient) {
+	t.Helper()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	rival := c.Client(t)
+	for _, l := range all {
+		first, err := rival.Acquire(t.Context(), "/hot")
+		require.NoError(t, err)
+		p := l.start(t, c.Data, nil, "driver", "queue", "/hot")
+		harness.Eventually(t, "the waiters", func() bool { return len(waitersBelow(t, rival, "/hot")) == 10 })
+		p.Signal(t, syscall.SIGSTOP)
+		require.NoError(t, first.Release(t.Context()))
+		second, err := rival.Acquire(t.Context(), "/hot")
+		require.NoError(t, err)
+		require.Equal(t, first.Token()+2, second.Token(), "only one waiter of %s gets the lock", l.name)
+		p.Signal(t, syscall.SIGCONT)
+		harness.Eventually(t, "the waiters", func() bool { return len(waitersBelow(t, rival, "/hot")) == 10 })
+		require.NoError(t, second.Release(t.Context()))
+		require.Zero(t, p.Wait(t), p.Output())
 	}
 }
 
@@ -198,7 +216,7 @@ func clientsGetThroughWhileBusy(t *testing.T, all []installedClient) {
 			}
 		}()
 	}
-	time.Sleep(6 * time.Second) // the clients ask for the status again after 5 seconds
+	time.Sleep(6 * time.Second) // several heartbeats
 	for _, p := range holders {
 		p.Send("")
 		p.Line(t, "released")

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -34,7 +35,18 @@ func TestClients(t *testing.T) {
 	for _, l := range all {
 		t.Run(l.name+" counts", l.countsWhileLeadersDie)
 	}
+	t.Run("hosts", func(t *testing.T) { clientsCountInTheirHosts(t, all[0], all[1]) })
+	t.Run("proxies", func(t *testing.T) { clientsWorkBehindProxies(t, all) })
+	t.Run("unreliable proxy", func(t *testing.T) { clientsBearLostAndRepeatedRequests(t, all) })
 	// These mostly sleep.
+	t.Run("missed events", func(t *testing.T) {
+		t.Parallel()
+		clientsDistrustHeartbeatsWithoutEvents(t, all)
+	})
+	t.Run("paused waiters", func(t *testing.T) {
+		t.Parallel()
+		clientsThatArePausedCostOneTTL(t, all)
+	})
 	t.Run("frozen node", func(t *testing.T) {
 		t.Parallel()
 		clientsLeaveAFrozenNode(t, all)
@@ -52,9 +64,8 @@ func TestClients(t *testing.T) {
 		c := harness.StartCluster(t, harness.Options{Nodes: 1, Relayed: true})
 		for _, l := range all {
 			t.Run(l.name+" API", func(t *testing.T) {
-				p := l.start(t, c.Data, []string{"PATH=" + filepath.Dir(harness.Binary(t, "lockstep")) + ":" + os.Getenv("PATH")}, "api")
-				require.Zero(t, p.Wait(t), p.Output())
-				require.Regexp(t, `Ran [1-9]|pass [1-9]`, p.Output())
+				output := clientScript(t, l.dir, fmt.Sprintf("LOCKSTEP_DATA=%q timeout 300 %q api%s", c.Data, l.interpreter, l.extension))
+				require.Regexp(t, `Ran [1-9]|pass [1-9]`, output)
 			})
 			t.Run(l.name+" credentials", func(t *testing.T) { l.provesWhoItIs(t, c) })
 			t.Run(l.name+" interrupt", func(t *testing.T) { l.withdrawsAtCtrlC(t, c) })
@@ -64,7 +75,7 @@ func TestClients(t *testing.T) {
 }
 
 // clientScript runs a shell script in a folder, with the checkout in $root and the programs under test in its PATH.
-func clientScript(t *testing.T, dir, script string) {
+func clientScript(t testing.TB, dir, script string) string {
 	t.Helper()
 	root, err := filepath.Abs("..")
 	require.NoError(t, err)
@@ -73,9 +84,10 @@ func clientScript(t *testing.T, dir, script string) {
 	cmd.Env = append(cmd.Environ(), "root="+root, "PATH="+filepath.Dir(harness.Binary(t, "lockstep"))+":"+os.Getenv("PATH"))
 	output, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", output)
+	return string(output)
 }
 
-func installWheel(t *testing.T) installedClient {
+func installWheel(t testing.TB) installedClient {
 	t.Helper()
 	l := installedClient{"python", cmp.Or(os.Getenv("LOCKSTEP_E2E_PYTHON"), "python3"), t.TempDir(), ".py"}
 	clientScript(t, l.dir, `make -C "$root" wheel CLIENTS="$PWD"
@@ -86,20 +98,20 @@ func installWheel(t *testing.T) installedClient {
 }
 
 // installTarball needs no registry once the checkout has its modules.
-func installTarball(t *testing.T) installedClient {
+func installTarball(t testing.TB) installedClient {
 	t.Helper()
 	l := installedClient{"typescript", cmp.Or(os.Getenv("LOCKSTEP_E2E_NODE"), "node"), t.TempDir(), ".js"}
 	clientScript(t, l.dir, `make -C "$root" npm CLIENTS="$PWD"
 		modules=$root/client/typescript/node_modules
 		echo '{"type": "module"}' > package.json
-		tar -C "$modules" -czf yaml.tgz yaml
 		npm install --offline --no-audit --no-fund ./*.tgz
 		cp "$root"/client/typescript/test/*.ts .
+		"$modules"/.bin/esbuild "$root"/client/typescript/src/worker/names.ts --bundle --platform=node --format=esm --outdir=.
 		"$modules"/.bin/tsc --strict --skipLibCheck --target es2022 --lib es2022 --module nodenext --typeRoots "$modules"/@types ./*.ts`)
 	return l
 }
 
-func (l installedClient) start(t *testing.T, data string, env []string, program string, args ...string) *harness.Process {
+func (l installedClient) start(t testing.TB, data string, env []string, program string, args ...string) *harness.Process {
 	t.Helper()
 	interpreter, err := exec.LookPath(l.interpreter)
 	require.NoError(t, err)

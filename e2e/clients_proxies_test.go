@@ -1,0 +1,207 @@
+//go:build unix
+
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
+)
+
+const nginxFrame = `daemon off; master_process off; pid nginx.pid; events {}
+http { access_log off; client_body_temp_path t; proxy_temp_path t; fastcgi_temp_path t; uwsgi_temp_path t; scgi_temp_path t; %s }`
+
+// startProxy runs haproxy or nginx with a configuration in the terms of docs/http.md, and returns its address.
+func startProxy(t *testing.T, c *harness.Cluster, dir, name, config string) string {
+	t.Helper()
+	address, args := harness.FreeAddress(t), []string{"-db", "-n", "200", "-f", "config"}
+	if name == "nginx" {
+		config, args = fmt.Sprintf(nginxFrame, config), []string{"-e", "stderr", "-p", dir, "-c", "config"}
+	}
+	terms := []string{" :443", " " + address, " 443", " " + address, "/etc/lockstep/ca.pem", c.Data + "/client/ca.pem", "/etc/lockstep", dir}
+	for _, n := range c.Nodes {
+		terms = append(terms, n.Name+".example.com:7411", n.Address)
+	}
+	require.NoError(t, os.WriteFile(dir+"/config", []byte(strings.NewReplacer(terms...).Replace(config)), 0o600))
+	p := harness.Start(t, harness.Command{Path: testenv.Program(t, "/usr/sbin/"+name), Args: args, Dir: dir})
+	t.Cleanup(func() { t.Log(p.Output()) })
+	awaitListener(t, address)
+	return address
+}
+
+// behind returns the variables for a client behind a proxy that ends TLS. The last one has the password.
+func behind(t *testing.T, c *harness.Cluster, address, ca string) []string {
+	t.Helper()
+	password, _, err := admin.New(c.Client(t)).IssuePassword(t.Context(), "web", "", admin.PasswordLimits{})
+	require.NoError(t, err)
+	return []string{
+		"LOCKSTEP_ENDPOINTS=" + address, "LOCKSTEP_SERVER_NAME=example.com", "LOCKSTEP_ONLY_ENDPOINTS=true", "LOCKSTEP_CA=" + ca,
+		"LOCKSTEP_PASSWORD=" + password,
+	}
+}
+
+func clientsWorkBehindProxies(t *testing.T, all []installedClient) {
+	t.Helper()
+	for _, name := range []string{"haproxy", "nginx"} {
+		t.Run(name, func(t *testing.T) {
+			c, dir := harness.StartCluster(t, harness.Options{}), t.TempDir()
+			clientScript(t, dir, `openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=proxy -out ca.pem \
+				-addext subjectAltName=DNS:example.com,IP:127.0.0.1 -keyout key.pem; cat ca.pem key.pem > proxy.pem`)
+			env := behind(t, c, startProxy(t, c, dir, name, codeAfter(t, "../docs/http.md", "```"+name)), dir+"/ca.pem")
+
+			observer := c.Client(t)
+			_, err := observer.Acquire(t.Context(), "/job")
+			require.NoError(t, err)
+			curl := harness.Start(t, harness.Command{Path: "/bin/sh", Env: env, Args: []string{"-c", `exec curl -sS --cacert "$LOCKSTEP_CA" \
+				-u ":$LOCKSTEP_PASSWORD" "https://$LOCKSTEP_ENDPOINTS/lockstep.v1.LeaseService/Acquire" -d '{"path": "/job", "waitMs": -1}'`}})
+			harness.Eventually(t, "a waiter", func() bool { return len(waitersBelow(t, observer, "/job")) == 1 })
+			curl.Kill(t)
+			harness.Eventually(t, "its withdrawal", func() bool { return len(waitersBelow(t, observer, "/job")) == 0 })
+
+			countWhileLeadersDie(t, c, env, []installedClient{all[0], all[0], all[1], all[1], all[1], all[0]}, 50)
+		})
+	}
+}
+
+// The proxy passes TLS through to the followers, and only for one name. The client must not go to the leader.
+func TestGoClientStaysBehindAnIngress(t *testing.T) {
+	testenv.Slow(t, "needs HAProxy")
+	c := harness.StartCluster(t, harness.Options{})
+	leader := c.WaitLeader(t)
+	followers := c.Followers(leader)
+	address := startProxy(t, c, t.TempDir(), "haproxy", `listen ingress
+  bind :443
+  source 127.8.0.1
+  tcp-request inspect-delay 5s
+  tcp-request content reject unless { req.ssl_sni locks.example.com }
+  server a `+followers[0].Address+"\n  server b "+followers[1].Address+"\n")
+	options := []client.Option{client.WithEndpoints(address), client.WithServerName("locks.example.com"), client.WithOnlyEndpoints()}
+	own, err := client.Open(t.Context(), append(options, client.WithDataDir(c.Data))...)
+	require.NoError(t, err)
+	defer own.Close()
+	for round := range 6 {
+		_, err := own.NewSession(t.Context())
+		require.NoError(t, err)
+		clientScript(t, c.Data+"/client", `export LOCKSTEP_CA=$(< ca.pem) LOCKSTEP_CERT=$(< client.pem) LOCKSTEP_KEY=$(< client-key.pem)
+			LOCKSTEP_SERVER_NAME=locks.example.com LOCKSTEP_ONLY_ENDPOINTS=true lockstep lock /command --endpoints `+address+" -- true")
+		if round == 2 {
+			leader.Kill(t)
+		}
+	}
+	sessions := history(t, c, "--action", "session-opened").Records
+	require.GreaterOrEqual(t, len(sessions), 6)
+	for _, r := range sessions {
+		require.Regexp(t, `^127\.8\.0\.1`, r.Address)
+	}
+}
+
+// tamper starts a proxy for the only node of a cluster, and returns the variables for its clients. forward sends a copy of the request.
+func tamper(t *testing.T, c *harness.Cluster, serve func(http.ResponseWriter, *http.Request, forwarder)) []string {
+	t.Helper()
+	own, err := c.Credentials()
+	require.NoError(t, err)
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: c.Nodes[0].Address})
+	proxy.Transport = &http.Transport{TLSClientConfig: own.ClientTLS("h2"), ForceAttemptHTTP2: true}
+	proxy.ErrorLog = log.New(io.Discard, "", 0)
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		serve(w, r, func(ctx context.Context, to http.ResponseWriter) {
+			clone := r.Clone(ctx)
+			clone.Body = io.NopCloser(bytes.NewReader(body))
+			proxy.ServeHTTP(to, clone)
+		})
+	}))
+	t.Cleanup(server.Close)
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	return behind(t, c, server.Listener.Addr().String(), string(ca))
+}
+
+type forwarder func(context.Context, http.ResponseWriter)
+
+// clientsBearLostAndRepeatedRequests also cuts each stream of events soon. No grant and no waiter may be left behind.
+func clientsBearLostAndRepeatedRequests(t *testing.T, all []installedClient) {
+	t.Helper()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	var requests atomic.Int64
+	env := tamper(t, c, func(w http.ResponseWriter, r *http.Request, forward forwarder) {
+		switch n := requests.Add(1); {
+		case strings.HasSuffix(r.URL.Path, "/Follow"):
+			ctx, cancel := context.WithTimeout(r.Context(), time.Duration(n%13)*10*time.Millisecond)
+			defer cancel()
+			forward(ctx, w)
+		case n%11 == 0: // the answer is lost
+			forward(r.Context(), httptest.NewRecorder())
+			panic(http.ErrAbortHandler)
+		case n%17 == 0: // the request comes after its repetition
+			time.AfterFunc(50*time.Millisecond, func() { forward(t.Context(), httptest.NewRecorder()) })
+			w.WriteHeader(http.StatusBadGateway)
+		default:
+			forward(r.Context(), w)
+		}
+	})
+	observer := c.Client(t)
+	for _, l := range all {
+		p := l.start(t, "", env, "driver", "churn", "/"+l.name)
+		p.Line(t, "done")
+		_, err := observer.Acquire(t.Context(), "/"+l.name, client.WithWait(10*time.Second))
+		require.NoError(t, err)
+		require.Empty(t, waitersBelow(t, observer, "/"))
+		p.Send("")
+		require.Zero(t, p.Wait(t), p.Output())
+	}
+}
+
+// clientsDistrustHeartbeatsWithoutEvents takes locks away while only heartbeats get through. Holders with a short TTL must give up
+// by themselves. The others learn of their loss from the state of their session.
+func clientsDistrustHeartbeatsWithoutEvents(t *testing.T, all []installedClient) {
+	t.Helper()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	streams, cut := context.WithCancel(t.Context())
+	defer cut()
+	var healed atomic.Bool
+	env := tamper(t, c, func(w http.ResponseWriter, r *http.Request, forward forwarder) {
+		if strings.HasSuffix(r.URL.Path, "/Follow") && !healed.Load() {
+			forward(streams, w)
+		} else {
+			forward(r.Context(), w)
+		}
+	})
+	holders := map[string]*harness.Process{}
+	for _, l := range all {
+		for _, ttl := range []string{"6", "600"} {
+			path := "/" + l.name + "/" + ttl
+			holders[path] = l.start(t, "", env, "driver", "hold", path, ttl)
+			holders[path].Line(t, "holds ")
+		}
+	}
+	cut()
+	for path := range holders {
+		operating(t, c)(0, "release --force --now "+path)
+	}
+	for _, l := range all {
+		holders["/"+l.name+"/6"].Line(t, "lost not_extended")
+	}
+	healed.Store(true)
+	for _, l := range all {
+		holders["/"+l.name+"/600"].Line(t, "lost not_holder")
+	}
+}
