@@ -32,7 +32,7 @@ type call struct {
 	reserved int
 	// sessions lists the sessions that the request acts for. Each attempt binds them first, because its caller may be new.
 	sessions []session
-	// counted is set once the request has counted towards the principal's quota. Every request counts at least once.
+	// counted is set once the request has counted towards the principal's quota. Every request that gets memory counts.
 	counted bool
 }
 

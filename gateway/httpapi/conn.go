@@ -58,6 +58,7 @@ func answerAndClose(w http.ResponseWriter, r *http.Request, write func()) {
 	cc := connOf(r)
 	defer cc.uncharged.Add(-1)
 	if cc.uncharged.Add(1) > maxUncharged {
+		cc.spent.Add(requestCredit)
 		panic(http.ErrAbortHandler)
 	}
 	if r.ProtoMajor > 1 && cc.inUse() {

@@ -9,30 +9,40 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+
+	"lockstep/transport"
 )
+
+// openHTTP2 returns a connection whose answers are discarded, and its first request.
+func openHTTP2(t *testing.T, b *bed, principal string) (net.Conn, *http2.Framer, http2.HeadersFrameParam) {
+	t.Helper()
+	conn := dial(b.servers["n1"], principal)
+	go func() { _, _ = io.Copy(io.Discard, conn) }()
+	var block bytes.Buffer
+	for _, f := range [][2]string{{":method", "POST"}, {":scheme", "http"}, {":path", "/lockstep.v1.ClusterService/GetStatus"}} {
+		require.NoError(t, hpack.NewEncoder(&block).WriteField(hpack.HeaderField{Name: f[0], Value: f[1]}))
+	}
+	_, _ = io.WriteString(conn, preface)
+	out := http2.NewFramer(conn, nil)
+	require.NoError(t, out.WriteSettings())
+	return conn, out, http2.HeadersFrameParam{StreamID: 1, BlockFragment: block.Bytes(), EndStream: true, EndHeaders: true}
+}
 
 func TestFramesThatAreNoRequestHaveABudget(t *testing.T) {
 	for principal, most := range map[string]float64{"": allowance, "a": 14 << 20} {
 		inBed(t, func(t *testing.T, b *bed) {
-			conn := dial(b.servers["n1"], principal)
+			conn, out, request := openHTTP2(t, b, principal)
 			defer conn.Close()
-			go func() { _, _ = io.Copy(io.Discard, conn) }()
-			var block bytes.Buffer
-			for _, f := range [][2]string{{":method", "POST"}, {":scheme", "http"}, {":path", "/lockstep.v1.ClusterService/GetStatus"}} {
-				require.NoError(t, hpack.NewEncoder(&block).WriteField(hpack.HeaderField{Name: f[0], Value: f[1]}))
-			}
-			_, _ = io.WriteString(conn, preface)
-			out := http2.NewFramer(conn, nil)
-			require.NoError(t, out.WriteSettings())
-			request := http2.HeadersFrameParam{StreamID: 1, BlockFragment: block.Bytes(), EndStream: true, EndHeaders: true}
 			require.NoError(t, out.WriteHeaders(request))
 			require.NoError(t, conn.SetWriteDeadline(clock.Now().Add(2*time.Second)))
 			spent := 0.0
@@ -142,5 +152,31 @@ func TestNodeWithoutALeaderClosesTheConnection(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "no_leader", response.Header.Get(headerReason))
 		require.True(t, response.Close)
+	})
+}
+
+// Each request beyond the quota pauses in its handler, even if the client has reset it.
+func TestResetRequestsDoNotPileUp(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow(`{"principal":"a","requests":1}`)
+		hog, err := b.Node("n1").Admit(transport.Peer{Principal: "a"})
+		require.NoError(t, err)
+		defer hog.Close()
+		reserved := 0
+		for hog.Reserve(requestOverhead) == nil {
+			reserved += requestOverhead
+		}
+		conn, out, request := openHTTP2(t, b, "a")
+		defer conn.Close()
+		before, sent := runtime.NumGoroutine(), 0
+		require.NoError(t, conn.SetWriteDeadline(clock.Now().Add(time.Second)))
+		for ; out.WriteHeaders(request) == nil && out.WriteRSTStream(request.StreamID, http2.ErrCodeCancel) == nil; sent++ {
+			request.StreamID += 2
+			synctest.Wait()
+			require.Less(t, runtime.NumGoroutine()-before, 200)
+			require.Less(t, sent, 3000)
+		}
+		require.Greater(t, sent, 1000)
+		require.NoError(t, hog.Reserve(-reserved))
 	})
 }

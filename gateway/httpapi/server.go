@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -170,10 +169,10 @@ func (c *call) begin(w http.ResponseWriter, r *http.Request, to route) (err erro
 	if size < 0 {
 		size, r.Body = to.maxBytes, http.MaxBytesReader(w, r.Body, to.maxBytes)
 	}
-	if to.serverStreams && !to.follows || to.describes {
+	err = c.reserve(requestOverhead)
+	if err == nil && (to.serverStreams && !to.follows || to.describes) {
 		err = c.chargeQuota()
 	}
-	err = cmp.Or(err, c.reserve(requestOverhead))
 	if err == nil {
 		err = c.charged.Permit(c, to.request, r.ContentLength)
 	}
@@ -204,9 +203,16 @@ func (c *call) reserve(bytes int) error {
 
 // end releases the request's memory, and makes sure that it has counted towards the quota.
 func (c *call) end() {
+	if c.reserved == 0 { // nothing would bound how many such requests pause, so the connection's budget pays for them
+		return
+	}
 	_ = c.chargeQuota() // it is too late to reject the request
 	_ = c.reserve(0)    // releasing never fails
-	c.conn.credit(len(c.body), c.out.multiplexed)
+	if c.Err() == nil { // a reset costs the client nothing
+		c.conn.credit(len(c.body), c.out.multiplexed)
+	} else {
+		c.conn.spent.Add(requestCredit)
+	}
 }
 
 // readBody reads a body whose size is bounded.
