@@ -139,6 +139,41 @@ func clientsThatArePausedCostOneTTL(t *testing.T, all []installedClient) {
 	}
 }
 
+// clientsGoOnAfterARestore restores a backup that has the session of a holder, but neither that of a leader nor that of its successor.
+func clientsGoOnAfterARestore(t *testing.T, all []installedClient) {
+	t.Helper()
+	c, file := harness.StartCluster(t, harness.Options{Nodes: 1}), filepath.Join(t.TempDir(), "x.backup")
+	run, node := operating(t, c), c.Nodes[0]
+	each := func(line, role, path string, args ...string) (processes []*harness.Process) {
+		for _, l := range all {
+			p := l.start(t, c.Data, nil, "driver", append([]string{role, path + l.name}, args...)...)
+			if line != "" {
+				p.Line(t, line)
+			}
+			processes = append(processes, p)
+		}
+		return processes
+	}
+	saved := each("holds ", "hold", "/saved/", "600")
+	run(0, "backup save "+file)
+	leaders := each("holds ", "hold", "/later/", "600")
+	watchers := each("leader mine", "observe", "/later/")
+	successors, observer := each("", "hold", "/later/", "600"), c.Client(t)
+	harness.Eventually(t, "the waiters", func() bool { return len(waitersBelow(t, observer, "/later")) == len(all) })
+
+	node.Kill(t)
+	c.Wipe(t, node)
+	run(0, "backup restore "+file+" --node-config "+filepath.Join(c.Data, node.Name, "node.yaml"))
+	node.Start(t)
+	for i := range all {
+		saved[i].Line(t, "lost session_expired")
+		leaders[i].Line(t, "lost session_expired")
+		successors[i].Line(t, "holds ")
+		successors[i].Send("")
+		watchers[i].Line(t, "leader none")
+	}
+}
+
 // clientsTellOfALossInTime lets the requests of holders hang. A rival still reaches the node, over QUIC.
 func clientsTellOfALossInTime(t *testing.T, c *harness.Cluster, all []installedClient) {
 	t.Helper()

@@ -43,6 +43,10 @@ func TestClients(t *testing.T) {
 		t.Parallel()
 		clientsDistrustHeartbeatsWithoutEvents(t, all)
 	})
+	t.Run("restore", func(t *testing.T) {
+		t.Parallel()
+		clientsGoOnAfterARestore(t, all)
+	})
 	t.Run("paused waiters", func(t *testing.T) {
 		t.Parallel()
 		clientsThatArePausedCostOneTTL(t, all)

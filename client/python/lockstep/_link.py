@@ -200,7 +200,10 @@ class Link:
         node.answered_at, node.leads_in = now(), int(status.get("term", 0)) if status.get("serving") else 0
         node.failure = None if status.get("quorum") else Unavailable("the node reaches no majority of the cluster")
         if not node.failure:
-            self.answered_at, self.epoch = now(), f"{status.get('clusterId')}/{status.get('epoch')}"
+            self.answered_at = now()
+            before, self.epoch = self.epoch, f"{status.get('clusterId')}/{status.get('epoch')}"
+            if self._node and before not in ("", self.epoch):  # watches may be waiting for a position of the old epoch
+                self._move(node)
         if status.get("members") and not self._config.only_endpoints:
             addresses = (*self._config.endpoints, *(member["address"] for member in status["members"]))
             self._nodes = {address: self._nodes.get(address) or _Node(self.loop, address) for address in addresses}

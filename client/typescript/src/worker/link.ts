@@ -176,7 +176,9 @@ export class Link {
     node.answeredAt = now();
     node.leadsIn = status.serving ? Number(status.term) : 0;
     node.failure = status.quorum ? undefined : new UnavailableError("the node reaches no majority of the cluster");
+    const before = this.epoch;
     if (status.quorum) [this.answeredAt, this.epoch] = [now(), `${status.clusterId}/${status.epoch}`];
+    if (this.#node && before && before !== this.epoch) this.#move(node); // watches may be waiting for a position of the old epoch
     const { endpoints, onlyEndpoints } = this.#config;
     if (status.members && !onlyEndpoints) this.#know([...endpoints, ...status.members.map((member: Json) => member.address)]);
     for (const known of this.#nodes) known.name.prefetch();
