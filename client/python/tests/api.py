@@ -228,6 +228,8 @@ class Locks(unittest.IsolatedAsyncioTestCase):
 
         async with lock(self.path) as outer:
             await asyncio.gather(*map(work, ["/a", "/a/b", "/a", "/a/b/c"]))
+            async with lock(self.path + "/a"):
+                self.assertIsNone(await asyncio.create_task(lock(self.path + "/a/b", within=outer).try_acquire_async()))
 
     async def test_blocking_the_holder(self) -> None:
         grant = await asyncio.create_task(lock(self.path).acquire_async())
