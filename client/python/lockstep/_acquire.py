@@ -58,7 +58,7 @@ class SessionClaim(Claim):
 
     def overdue(self) -> Error:
         if self.holding.queued and now() - self.heard_at() < 1:  # the service does not count the time of an election
-            return NotAcquired(f"{self.terms.paths[0]}: the wait is over", "timed_out")
+            return NotAcquired(f"{self.terms.paths[0]}: others held the lock until the wait was over", "timed_out")
         return super().overdue()
 
     def _wanted(self) -> bool:

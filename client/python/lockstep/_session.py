@@ -23,7 +23,7 @@ _MAX_HEARTBEAT_INTERVAL = 10.0
 _TICK = 0.25  # timers do not notice that the machine was suspended
 _GONE = ("session_unknown", "session_expired", "session_superseded", "not_yours")
 _WAIT_ENDS = {
-    "wait_timed_out": ("aborted", "the wait is over", "timed_out"),
+    "wait_timed_out": ("aborted", "others held the lock until the wait was over", "timed_out"),
     "deadlock": ("aborted", "waiting would end in a deadlock: release your locks, then try again; see `lockstep deadlocks`", "deadlock"),
     "wounded": ("aborted", "an older request needs the lock first: release your locks, then try again", "deadlock"),
     "forbidden": ("permission_denied", "your principal has lost the right to acquire it", "forbidden"),

@@ -74,7 +74,8 @@ export class SessionClaim extends Claim {
 
   protected override overdue(): Error {
     // The service does not count the time of an election.
-    return this.holding.queued && now() - this.heardAt() < 1000 ? new NotAcquiredError("the wait is over", "timed_out") : super.overdue();
+    if (!this.holding.queued || now() - this.heardAt() >= 1000) return super.overdue();
+    return new NotAcquiredError("others held the lock until the wait was over", "timed_out");
   }
 
   protected async obtain(): Promise<void> {

@@ -16,7 +16,7 @@ const MAX_HEARTBEAT_INTERVAL_MS = 10_000;
 const TICK_MS = 250; // timers do not notice that the machine was suspended
 const GONE = ["session_unknown", "session_expired", "session_superseded", "not_yours"];
 const WAIT_ENDS: Record<string, [string, string, string]> = {
-  wait_timed_out: ["aborted", "the wait is over", "timed_out"],
+  wait_timed_out: ["aborted", "others held the lock until the wait was over", "timed_out"],
   deadlock: ["aborted", "waiting would end in a deadlock: release your locks, then try again; see `lockstep deadlocks`", "deadlock"],
   wounded: ["aborted", "an older request needs the lock first: release your locks, then try again", "deadlock"],
   forbidden: ["permission_denied", "your principal has lost the right to acquire it", "forbidden"],
