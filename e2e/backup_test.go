@@ -3,8 +3,10 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -33,10 +35,11 @@ func takers(t *testing.T, c *harness.Cluster, highest *atomic.Uint64) (stop func
 	cl := c.Client(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	for _, path := range []string{"/load/a", "/load/b", "/load/a", "/load/c"} {
+	for _, path := range []string{"/load/a", "/load/b", "/load/a", ""} {
 		running.Go(func() {
-			for ctx.Err() == nil {
-				grant, err := cl.Acquire(ctx, path)
+			for i := 0; ctx.Err() == nil; i++ {
+				// One takes a new lock each time. A restore keeps the locks of its backup for their longest possible TTL.
+				grant, err := cl.Acquire(ctx, cmp.Or(path, fmt.Sprint("/load/c/", i)))
 				if err != nil {
 					continue // the cluster is gone, or the session was
 				}
