@@ -115,18 +115,19 @@ var optionalProgram = regexp.MustCompile(`\b(curl|jq|openssl|python3)\b`)
 
 var marked = regexp.MustCompile("(?s)<!-- run -->\n```sh\n(.*?)```")
 
-// readmeScripts returns the code blocks of the README and of docs/http.md that are marked to be run.
+// readmeScripts returns the code blocks of the README, docs/http.md and docs/practices.md that are marked to be run.
 func readmeScripts(t *testing.T) []string {
 	t.Helper()
-	readme, err := os.ReadFile("../README.md")
-	require.NoError(t, err)
-	http, err := os.ReadFile("../docs/http.md")
-	require.NoError(t, err)
 	var scripts []string
-	for _, m := range marked.FindAllStringSubmatch(string(readme)+string(http), -1) {
-		scripts = append(scripts, m[1])
+	for _, page := range []string{"../README.md", "../docs/http.md", "../docs/practices.md"} {
+		text, err := os.ReadFile(page)
+		require.NoError(t, err)
+		blocks := marked.FindAllStringSubmatch(string(text), -1)
+		require.NotEmpty(t, blocks, "%s marks nothing to be run", page)
+		for _, m := range blocks {
+			scripts = append(scripts, m[1])
+		}
 	}
-	require.NotEmpty(t, scripts, "the README marks nothing to be run")
 	return scripts
 }
 
