@@ -135,9 +135,7 @@ func (e *Engine) findLock(path string) (*lock, bool) {
 	case last[1].path:
 		last[0], last[1] = last[1], last[0]
 	case last[2].path:
-		last[0] = last[2]
-		last[1] = last[0]
-		last[2] = last[1]
+		*last = lookups{last[2], last[0], last[1]}
 	default:
 		l, _ := e.locks.Get(path)
 		last.note(path, l)
