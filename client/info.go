@@ -59,7 +59,7 @@ type WaiterInfo struct {
 	// Priority is the request's priority, whether or not the namespace's policy uses it.
 	Priority uint32 `json:"priority,omitempty"`
 	// And lists the other locks that the request wants at the same time, all or nothing. Such a
-	// request is listed at its first lock.
+	// request is listed at each of its locks, with the same Waiter.
 	And []LockRequest `json:"and,omitempty"`
 }
 
@@ -246,10 +246,8 @@ type Event struct {
 	Previous    Token     `json:"previous,omitempty"`
 	Count       uint32    `json:"count,omitempty"`
 	Permits     uint32    `json:"permits,omitempty"`
-	// And is the number of further locks that the request waits for, with EventQueued.
-	And      uint32   `json:"and,omitempty"`
-	Waiter   WaiterID `json:"waiter,omitempty"`
-	Sequence uint64   `json:"sequence,omitempty"`
+	Waiter      WaiterID  `json:"waiter,omitempty"`
+	Sequence    uint64    `json:"sequence,omitempty"`
 	// Until is the log time at which a hold, a wait or a lock delay ends, 0 if it has no limit.
 	Until  LogTime   `json:"until_ns,omitempty"`
 	Reason EndReason `json:"reason,omitempty"`

@@ -64,12 +64,12 @@ func TestSeveralLocksAreHadAtOnceOrNotAtAll(t *testing.T) {
 		<-mono.After(time.Second)
 		free, err := holder.Lock("/c", client.WithPermits(5, 5)).Acquire(t.Context(), client.WithWait(time.Second))
 		require.ErrorIs(t, err, client.ErrTimeout, "it stands in the queue of each: %v", free)
-		for w, err := range others.ListWaiters(t.Context(), "/").All() {
-			require.NoError(t, err)
-			assert.Equal(t, "/a", w.Path)
-			assert.Equal(t,
-				[]client.LockRequest{{Path: "/b", Mode: client.ModeShared}, {Path: "/c", Mode: client.ModePermit, Permits: 2, Of: 5}}, w.And)
-		}
+		waiters, err := others.ListWaiters(t.Context(), "/b").Collect()
+		require.NoError(t, err)
+		require.Len(t, waiters, 1)
+		assert.Equal(t, client.ModeShared, waiters[0].Mode)
+		assert.Equal(t,
+			[]client.LockRequest{{Path: "/a", Mode: client.ModeExclusive}, {Path: "/c", Mode: client.ModePermit, Permits: 2, Of: 5}}, waiters[0].And)
 
 		require.NoError(t, inTheWay.Release(t.Context()))
 		g := <-done

@@ -27,7 +27,7 @@ const (
 	EventSessionEnded EventKind = 8
 	// EventSessionGone: Session.
 	EventSessionGone EventKind = 9
-	// EventQueued: Path, Session, Owner, Mode, And, Waiter, Sequence, Until.
+	// EventQueued: Path, Session, Owner, Mode, Waiter, Sequence, Until.
 	EventQueued EventKind = 10
 	// EventGranted: Path, Session, Owner, Mode, Token, Floor, Count, Until; after a
 	// wait also Waiter and Sequence.
@@ -279,7 +279,6 @@ func event(in *lockstepv1.Event) (out Event) {
 	out.Previous = Token(in.GetPrevious())
 	out.Count = in.GetCount()
 	out.Permits = in.GetPermits()
-	out.And = in.GetAnd()
 	out.Waiter = WaiterID(in.GetWaiter())
 	out.Sequence = in.GetSequence()
 	out.Until = LogTime(in.GetUntilNs())

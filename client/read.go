@@ -187,8 +187,8 @@ func (c *Client) ListSessions(ctx context.Context, opts ...ReadOption) *List[Ses
 	})
 }
 
-// ListWaiters lists the waiters at and below prefix, ordered by path and waiter. Otherwise it is like
-// ListLocks.
+// ListWaiters lists the waiters at and below prefix, ordered by path and waiter. A request for several locks
+// is listed at each of them. Otherwise it is like ListLocks.
 func (c *Client) ListWaiters(ctx context.Context, prefix string, opts ...ReadOption) *List[WaiterInfo] {
 	options := readOptionsOf(opts)
 	return list(waiterInfo, func(last *lockstepv1.Waiter) (page[*lockstepv1.Waiter], error) {

@@ -241,10 +241,7 @@ func (e *Engine) enqueue(s *session, w *waiter, at int, wait Waiting) {
 	if wait != WaitForever {
 		w.deadline = logtime.Add(e.time, time.Duration(wait))
 	}
-	w.since = e.emit(Event{
-		Kind: EventQueued, Path: w.path(), Session: s.id, Owner: w.owner, Mode: w.mode(), Permits: w.requested[0].Permits,
-		Token: w.convert, Waiter: w.id, Sequence: w.sequence, Until: w.deadline, And: uint32(len(w.requested) - 1), Client: s.client,
-	})
+	w.since = e.emitWait(s, w, Event{Kind: EventQueued, Until: w.deadline})
 	e.queueAgain(s, w)
 	e.stick(w, at)
 }

@@ -35,8 +35,9 @@ type Event struct {
 	Incarnation uint32
 	Count       uint32
 	Permits     uint32
-	// And counts the other locks that a queued request asks for.
-	And uint32
+	// Further is set if the previous event has reported the same change of a wait, at another lock of the request. Clients do
+	// not get this field, because they may have no right to know of that lock.
+	Further bool
 	// Command is the number of the command in the entry that caused the event, from 1. It is 0 if none
 	// did.
 	Command  uint32

@@ -56,15 +56,15 @@ func (e *Engine) explainAll(path string, limit int) (all []Explained) {
 			break
 		}
 		if w.wanted(path) != nil {
-			all = append(all, e.explain(w, ahead))
+			all = append(all, e.explain(w, path, ahead))
 		}
 		ahead++
 	}
 	return all
 }
 
-func (e *Engine) explain(queued *waiter, ahead int) Explained {
-	x := Explained{Waiter: queued.info(ahead)}
+func (e *Engine) explain(queued *waiter, path string, ahead int) Explained {
+	x := Explained{Waiter: queued.info(path, ahead)}
 	tell := func(o InTheWay) bool {
 		x.More = len(x.By) == MaxObstacles
 		if !x.More {
@@ -93,7 +93,7 @@ func (e *Engine) explain(queued *waiter, ahead int) Explained {
 			return x
 		}
 		if first := firstAhead(l, w, e.inTheWayOf(l, s, w, p.mode)); first != nil {
-			info := first.info(l.line.waiters.Ahead(first.key))
+			info := first.info(l.path, l.line.waiters.Ahead(first.key))
 			if !tell(InTheWay{Path: p.path, Mode: p.mode, Ahead: &info}) {
 				return x
 			}

@@ -76,14 +76,13 @@ func (s *FilteredView) Lock(path string) (LockInfo, bool) {
 	return s.view.Lock(path)
 }
 
-// Waiters is like View.Waiters. Locks of a request that the principal may not read are left out, so the request
-// is listed under the first one that it may read.
+// Waiters is like View.Waiters. Locks of a request that the principal may not read are left out.
 func (s *FilteredView) Waiters(prefix, afterPath string, afterWaiter WaiterID) iter.Seq[Waiter] {
 	if s.ReadsAll() {
 		return s.view.Waiters(prefix, afterPath, afterWaiter)
 	}
 	return func(yield func(Waiter) bool) {
-		for w := range waitersOf(s.below(prefix, afterPath), s.first, afterPath, afterWaiter) {
+		for w := range waitersOf(s.below(prefix, afterPath), afterPath, afterWaiter) {
 			if !yield(s.waiter(w)) {
 				return
 			}
@@ -96,20 +95,12 @@ func (s *FilteredView) first(w *waiter) string {
 	return w.requested[slices.IndexFunc(w.requested, func(r LockRequest) bool { return s.Reads(r.Path) })].Path
 }
 
-// waiter leaves out the locks of a request that the principal may not read. It may read at least one.
+// waiter leaves out the locks of a request that the principal may not read. It may read w.Path.
 func (s *FilteredView) waiter(w Waiter) Waiter {
 	if s.ReadsAll() {
 		return w
 	}
 	w.And = slices.DeleteFunc(slices.Clone(w.And), func(r LockRequest) bool { return !s.Reads(r.Path) })
-	if !s.Reads(w.Path) {
-		first := w.And[0]
-		w.Path = first.Path
-		w.Mode = first.Mode
-		w.Permits = first.Permits
-		w.Of = first.Of
-		w.And = w.And[1:]
-	}
 	if len(w.And) == 0 {
 		w.And = nil
 	}

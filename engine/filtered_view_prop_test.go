@@ -67,7 +67,7 @@ func compareFilteredView(t *rapid.T, view *View, list rights.List, principal str
 
 	var waiters []WaiterID
 	for w := range view.Waiters("/", "", 0) {
-		if slices.ContainsFunc(append(w.And, LockRequest{Path: w.Path}), func(r LockRequest) bool { return may(r.Path) }) {
+		if may(w.Path) {
 			visible[w.Session] = true
 			waiters = append(waiters, w.ID)
 		}

@@ -415,7 +415,7 @@ const (
 	// EventSessionGone: Session.
 	// It holds nothing any more, and its record is deleted.
 	EventSessionGone EventKind = 9
-	// EventQueued: Path, Session, Owner, Mode, And, Waiter, Sequence, Until.
+	// EventQueued: Path, Session, Owner, Mode, Waiter, Sequence, Until.
 	// Until is the deadline of the wait. A conversion also has the Token of its grant.
 	EventQueued EventKind = 10
 	// EventGranted: Path, Session, Owner, Mode, Token, Floor, Count, Until; after a

@@ -50,7 +50,6 @@ func (ev Event) String() string {
 	p.text(ev.Path)
 	p.mode(ev.Mode)
 	p.number("permits", uint64(ev.Permits))
-	p.number("and", uint64(ev.And))
 	p.number("session", uint64(ev.Session))
 	p.number("incarnation", uint64(ev.Incarnation))
 	p.number("owner", uint64(ev.Owner))

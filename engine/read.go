@@ -76,7 +76,7 @@ func (st *state) SessionGrants(id SessionID) []Grant {
 	return grants
 }
 
-// SessionWaiters returns a session's waiters by ID.
+// SessionWaiters returns a session's waiters by ID, each at its first lock.
 func (st *state) SessionWaiters(id SessionID) []Waiter {
 	s, found := st.sessions.Get(id)
 	if !found {
@@ -85,7 +85,7 @@ func (st *state) SessionWaiters(id SessionID) []Waiter {
 	waiters := make([]Waiter, 0, s.waiters)
 	for _, w := range s.own.waits.All() {
 		l, _ := st.locks.Get(w.path())
-		waiters = append(waiters, w.info(l.line.waiters.Ahead(w.key)))
+		waiters = append(waiters, w.info(l.path, l.line.waiters.Ahead(w.key)))
 	}
 	return waiters
 }

@@ -104,13 +104,12 @@ func (v *View) AllRules() iter.Seq2[string, Rules] {
 // Waiters yields the waiters for the locks at and below prefix, by path and then in the order of
 // the queue. It starts after waiter afterWaiter of the path afterPath. If that waiter no longer
 // waits, it continues with the next path. A listing may then miss a waiter, but never has one
-// twice.
+// twice at one lock. A request for several locks is listed at each of them.
 func (v *View) Waiters(prefix, afterPath string, afterWaiter WaiterID) iter.Seq[Waiter] {
-	return waitersOf(v.below(prefix, afterPath), (*waiter).path, afterPath, afterWaiter)
+	return waitersOf(v.below(prefix, afterPath), afterPath, afterWaiter)
 }
 
-// waitersOf yields each waiter at one of its paths, which at returns.
-func waitersOf(all iter.Seq2[string, *lock], at func(*waiter) string, afterPath string, afterWaiter WaiterID) iter.Seq[Waiter] {
+func waitersOf(all iter.Seq2[string, *lock], afterPath string, afterWaiter WaiterID) iter.Seq[Waiter] {
 	return func(yield func(Waiter) bool) {
 		for path, l := range all {
 			if l.line == nil {
@@ -119,7 +118,7 @@ func waitersOf(all iter.Seq2[string, *lock], at func(*waiter) string, afterPath 
 			skip := path == afterPath
 			ahead := 0
 			for _, w := range l.line.waiters.All() {
-				if !skip && at(w) == path && !yield(w.info(ahead)) {
+				if !skip && w.wanted(path) != nil && !yield(w.info(path, ahead)) {
 					return
 				}
 				if skip && w.id == afterWaiter {

@@ -1,5 +1,26 @@
 package engine
 
+// emitWait completes an event of a wait, and emits it at each lock of the request. It returns the first position.
+func (e *Engine) emitWait(s *session, w *waiter, ev Event) (first Position) {
+	ev.Session = s.id
+	ev.Client = s.client
+	ev.Owner = w.owner
+	ev.Waiter = w.id
+	ev.Sequence = w.sequence
+	ev.Token = w.convert
+	for i, want := range w.requested {
+		ev.Path = want.Path
+		ev.Mode = want.Mode
+		ev.Permits = want.Permits
+		ev.Further = i > 0
+		at := e.emit(ev)
+		if i == 0 {
+			first = at
+		}
+	}
+	return first
+}
+
 // dequeue removes a waiter from all queues and indexes, and returns its touched session.
 func (e *Engine) dequeue(w *waiter) *session {
 	e.unstick(w)
@@ -53,11 +74,7 @@ func (e *Engine) endWait(w *waiter, reason EndReason) {
 func (e *Engine) loseWait(w *waiter, reason EndReason) {
 	s := e.dequeue(w)
 	e.dropPendingChecks(s, w)
-	at := e.emit(Event{
-		Kind: EventWaitEnded, Path: w.path(), Session: w.session, Owner: w.owner, Mode: w.mode(), Permits: w.requested[0].Permits,
-		Token: w.convert, Waiter: w.id, Sequence: w.sequence, Reason: reason,
-		Age: reason.ageAfter(w.age), Since: w.sinceTime, Client: s.client,
-	})
+	at := e.emitWait(s, w, Event{Kind: EventWaitEnded, Reason: reason, Age: reason.ageAfter(w.age), Since: w.sinceTime})
 	e.noteLoss(s, reason)
 	if s.state != SessionExpired {
 		e.conclude(s, WaitOutcome{Waiter: w.id, Sequence: w.sequence, Reason: reason, Position: at, Age: reason.ageAfter(w.age)})

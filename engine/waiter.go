@@ -52,7 +52,7 @@ type waiter struct {
 	node  int32
 }
 
-// path returns the first requested lock, under which the request is listed.
+// path returns the first requested lock.
 func (w *waiter) path() string { return w.requested[0].Path }
 
 // mode returns the mode requested for the first lock.
@@ -77,15 +77,18 @@ func (w *waiter) standsAt(path string) (int, bool) {
 	return slices.BinarySearchFunc(w.places, path, func(p place, path string) int { return strings.Compare(p.path, path) })
 }
 
-// info converts a waiter to its exported form. ahead counts the requests before it.
-func (w *waiter) info(ahead int) Waiter {
+// info converts a waiter to its exported form, as the queue at one of its places shows it. ahead counts the requests before it there.
+// A place above the requested locks shows the first lock below it.
+func (w *waiter) info(path string, ahead int) Waiter {
+	i := slices.IndexFunc(w.requested, func(r LockRequest) bool { return within(r.Path, path) })
+	want := &w.requested[i]
 	info := Waiter{
-		ID: w.id, Path: w.path(), Session: w.session, Owner: w.owner, Mode: w.mode(), Sequence: w.sequence,
-		Permits: w.requested[0].Permits, Of: w.requested[0].Of,
+		ID: w.id, Path: want.Path, Session: w.session, Owner: w.owner, Mode: want.Mode, Sequence: w.sequence,
+		Permits: want.Permits, Of: want.Of,
 		Since: w.since, SinceTime: w.sinceTime, Deadline: w.deadline, Priority: w.priority, Ahead: uint32(ahead), Converts: w.convert,
 	}
 	if len(w.requested) > 1 {
-		info.And = slices.Clone(w.requested[1:])
+		info.And = slices.Concat(w.requested[:i], w.requested[i+1:])
 	}
 	return info
 }

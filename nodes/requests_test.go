@@ -119,7 +119,7 @@ func TestSeveralLocksAreOneRequest(t *testing.T) {
 		waiters := g.ops.Must(&lockstepv1.ClientFrame{
 			Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{}},
 		}).GetWaiterList().GetWaiters()
-		require.Len(t, waiters, 1, "listed once")
+		require.Len(t, waiters, 3, "listed at each lock")
 		assert.Equal(t, "/a", waiters[0].GetPath())
 		require.Len(t, waiters[0].GetAnd(), 2)
 		assert.True(t, proto.Equal(several.GetAcquire().GetAnd()[1], waiters[0].GetAnd()[1]))

@@ -23,7 +23,7 @@ func change(e client.Event) history.Change {
 		Token: uint64(e.Token), Floor: uint64(e.Floor), Previous: uint64(e.Previous),
 		Count: e.Count, Permits: e.Permits, Waiter: uint64(e.Waiter), Sequence: e.Sequence,
 		Until: time.Duration(e.Until), Reason: history.EndReason(e.Reason), Term: e.Term, Name: e.Node,
-		Revocation: e.Revocation, TTL: e.TTL, Age: e.Age, And: e.And,
+		Revocation: e.Revocation, TTL: e.TTL, Age: e.Age,
 	}
 	if e.Value != nil {
 		c.Value = value(*e.Value)

@@ -429,7 +429,6 @@ type Change struct {
 	Value       Value         `json:"value,omitzero"`
 	Revocation  uint64        `json:"revocation,omitzero"`
 	TTL         time.Duration `json:"ttl_ns,omitzero"`
-	And         uint32        `json:"and,omitzero"`
 	Age         uint64        `json:"age,omitzero"`
 }
 

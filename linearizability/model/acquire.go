@@ -178,11 +178,7 @@ func (s *Service) enqueue(w *waiter) history.Result {
 	}
 	s.lastWaiter++
 	w.id = s.lastWaiter
-	w.since = s.change(history.Change{
-		Kind: history.ChangeQueued, Path: w.requested[0].Path, Session: x.id, Owner: w.owner, Mode: w.requested[0].Mode,
-		Permits: w.requested[0].Permits, Token: w.convertsToken(), Waiter: w.id, Sequence: w.sequence, Until: w.deadline,
-		And: uint32(len(w.requested) - 1),
-	})
+	w.since = s.changeWait(w, history.Change{Kind: history.ChangeQueued, Until: w.deadline})
 	s.enterQueues(w)
 	x.waits = append(x.waits, w)
 	s.deadline(w.deadline)

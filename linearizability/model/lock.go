@@ -279,14 +279,22 @@ func (s *Service) reopen(c *lockDelay) {
 	s.unclaim(s.places(history.LockRequest{Path: l.path, Mode: c.mode}), nil, c)
 }
 
+// changeWait reports a change of a wait at each of its locks, and returns the first position.
+func (s *Service) changeWait(w *waiter, c history.Change) history.Position {
+	var positions []history.Position
+	for _, r := range w.requested {
+		positions = append(positions, s.change(history.Change{
+			Kind: c.Kind, Until: c.Until, Reason: c.Reason, Age: c.Age, Path: r.Path, Mode: r.Mode, Permits: r.Permits,
+			Session: w.session.id, Owner: w.owner, Token: w.convertsToken(), Waiter: w.id, Sequence: w.sequence,
+		}))
+	}
+	return positions[0]
+}
+
 // endWait removes a waiter from the queues without a grant.
 func (s *Service) endWait(w *waiter, why history.EndReason) {
 	s.dequeue(w)
-	at := s.change(history.Change{
-		Kind: history.ChangeWaitEnded, Path: w.requested[0].Path, Session: w.session.id, Owner: w.owner, Mode: w.requested[0].Mode,
-		Permits: w.requested[0].Permits, Token: w.convertsToken(), Waiter: w.id, Sequence: w.sequence, Reason: why,
-		Age: ageAfter(why, w.age),
-	})
+	at := s.changeWait(w, history.Change{Kind: history.ChangeWaitEnded, Reason: why, Age: ageAfter(why, w.age)})
 	w.session.loses(why)
 	if !w.session.over() { // otherwise no client is left to learn of it
 		w.session.outcomes = append(w.session.outcomes, history.WaitOutcome{

@@ -114,7 +114,8 @@ func TestRequestForTheWholeWoundsHoldersOfPermits(t *testing.T) {
 		And: history.ListOf(history.LockRequest{Path: "/t/n", Mode: history.Permit, Permits: 2, Of: 4}),
 	}
 	require.Equal(t, history.ResultQueued, s.request(older, whole).Kind)
-	assert.Equal(t, []history.ChangeKind{history.ChangeQueued, history.ChangeRevoking}, s.kinds(), "though there are permits enough")
+	assert.Equal(t, []history.ChangeKind{history.ChangeQueued, history.ChangeQueued, history.ChangeRevoking}, s.kinds(),
+		"though there are permits enough")
 }
 
 func TestRetryHasOneEffectAndOneAnswer(t *testing.T) {

@@ -126,9 +126,10 @@ func (s *Service) waiters(
 			}
 		}
 		for _, w := range queue[begin:] {
-			requested := those(w.requested, func(r history.LockRequest) bool { return known(r.Path) })
-			if len(requested) > 0 && requested[0].Path == p {
-				waiters = append(waiters, s.waiterInfo(w, requested))
+			here := those(w.requested, func(r history.LockRequest) bool { return known(r.Path) && r.Path == p })
+			others := those(w.requested, func(r history.LockRequest) bool { return known(r.Path) && r.Path != p })
+			if len(here) > 0 {
+				waiters = append(waiters, s.waiterInfo(w, slices.Concat(here, others)))
 			}
 		}
 	}

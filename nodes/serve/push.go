@@ -160,7 +160,7 @@ func needsPush(ev *engine.Event) bool {
 	case engine.EventGrantEnded:
 		return ev.Reason != engine.EndReleased
 	case engine.EventWaitEnded:
-		return ev.Reason != engine.EndCancelled
+		return ev.Reason != engine.EndCancelled && !ev.Further
 	case engine.EventSessionTakenOver, engine.EventSessionLeft, engine.EventSessionJeopardy, engine.EventSessionAlive,
 		engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionGone,
 		engine.EventRevoking, engine.EventLeftBehind:

@@ -24,3 +24,8 @@ func TestEveryEventIsSentOrToldOtherwise(t *testing.T) {
 		assert.NotEqual(t, slices.Contains(unsent, kind), needsPush(&engine.Event{Kind: kind, Waiter: 1}), "decide whether sessions get %s", name)
 	}
 }
+
+func TestTheEndOfAWaitForSeveralLocksIsSentOnce(t *testing.T) {
+	assert.True(t, needsPush(&engine.Event{Kind: engine.EventWaitEnded, Reason: engine.EndWaitTimedOut}))
+	assert.False(t, needsPush(&engine.Event{Kind: engine.EventWaitEnded, Reason: engine.EndWaitTimedOut, Further: true}))
+}

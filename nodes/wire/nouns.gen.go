@@ -579,7 +579,6 @@ func Event(in *engine.Event) (out *lockstepv1.Event) {
 	out.Value = toValue(in.Value)
 	out.Revocation = in.Revocation
 	out.TtlNs = int64(in.TTL)
-	out.And = in.And
 	out.Age = in.Age
 	out.Revoker = toRevoker(in.Revoker)
 	finishEvent(out, in)

@@ -100,6 +100,7 @@ func (c *Counts) leased(call history.Call) {
 }
 
 func (c *Counts) changes(changes []history.Change) {
+	var queued uint64
 	for _, ch := range changes {
 		switch ch.Kind { //nolint:exhaustive // the rest is not counted
 		case history.ChangeGranted:
@@ -109,7 +110,10 @@ func (c *Counts) changes(changes []history.Change) {
 		case history.ChangeLeadershipBegan:
 			c.Leaderships++
 		case history.ChangeQueued:
-			c.Waits++
+			if ch.Waiter != queued { // a request is queued at each of its locks
+				c.Waits++
+			}
+			queued = ch.Waiter
 		}
 	}
 }

@@ -216,7 +216,7 @@ func (t *timeline) process(e history.Process) {
 // change draws the bars that a change in the log begins or ends.
 func (t *timeline) change(c history.Change) {
 	title, granted := locks+c.Path, func(token uint64) string { return fmt.Sprint("grant ", c.Path, token) }
-	closed, waits := fmt.Sprint("closed ", c.Path, c.Token), fmt.Sprint("wait ", c.Waiter)
+	closed, waits := fmt.Sprint("closed ", c.Path, c.Token), fmt.Sprint("wait ", c.Path, " ", c.Waiter)
 	switch c.Kind { //nolint:exhaustive // the rest changes nothing that lasts
 	case history.ChangeLeadershipBegan:
 		t.end("leader", c)

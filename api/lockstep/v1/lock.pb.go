@@ -310,7 +310,7 @@ const (
 	EventKind_EVENT_KIND_SESSION_ENDED EventKind = 8 // The service begins to free its grants.
 	// Session.
 	EventKind_EVENT_KIND_SESSION_GONE EventKind = 9 // It holds nothing any more, and its record is deleted.
-	// Path, Session, Owner, Mode, And, Waiter, Sequence, Until.
+	// Path, Session, Owner, Mode, Waiter, Sequence, Until.
 	EventKind_EVENT_KIND_QUEUED EventKind = 10 // Until is the deadline of the wait. A conversion also has the Token of its grant.
 	// Path, Session, Owner, Mode, Token, Floor, Count, Until; after a
 	// wait also Waiter and Sequence.
@@ -1222,8 +1222,8 @@ type Waiter struct {
 	Permits  uint32 `protobuf:"varint,50,opt,name=permits,proto3" json:"permits,omitempty"`
 	Of       uint32 `protobuf:"varint,51,opt,name=of,proto3" json:"of,omitempty"`
 	Priority uint32 `protobuf:"varint,52,opt,name=priority,proto3" json:"priority,omitempty"`
-	// Further locks of the same request, by path. The request gets all of its locks or none. It is
-	// listed only at the first lock.
+	// The other locks of the same request, by path. The request gets all of its locks or none. It is
+	// listed at each of them, with the same waiter.
 	And           []*LockRequest `protobuf:"bytes,53,rep,name=and,proto3" json:"and,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1894,6 +1894,7 @@ func (x *WaitOutcome) GetAge() uint64 {
 }
 
 // Event is one change, at its position in the log. The kind determines which fields are set.
+// A request for several locks has its QUEUED, GRANTED and WAIT_ENDED at each of them, with the same waiter.
 type Event struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Position *Position              `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
@@ -1928,8 +1929,6 @@ type Event struct {
 	Revocation uint64 `protobuf:"varint,40,opt,name=revocation,proto3" json:"revocation,omitempty"`
 	// With TTL_CHANGED.
 	TtlNs int64 `protobuf:"varint,41,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
-	// With QUEUED: the number of further locks in the same request.
-	And uint32 `protobuf:"varint,51,opt,name=and,proto3" json:"and,omitempty"`
 	// The owner's age, with WAIT_ENDED and REVOKING because of END_REASON_WOUNDED or
 	// END_REASON_DEADLOCK. The owner keeps it until its next grant.
 	Age uint64 `protobuf:"varint,52,opt,name=age,proto3" json:"age,omitempty"`
@@ -2130,13 +2129,6 @@ func (x *Event) GetRevocation() uint64 {
 func (x *Event) GetTtlNs() int64 {
 	if x != nil {
 		return x.TtlNs
-	}
-	return 0
-}
-
-func (x *Event) GetAnd() uint32 {
-	if x != nil {
-		return x.And
 	}
 	return 0
 }
@@ -2797,7 +2789,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12.\n" +
 	"\x06reason\x18\x04 \x01(\x0e2\x16.lockstep.v1.EndReasonR\x06reason\x121\n" +
 	"\bposition\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x10\n" +
-	"\x03age\x182 \x01(\x04R\x03age\"\xaf\x06\n" +
+	"\x03age\x182 \x01(\x04R\x03age\"\x9d\x06\n" +
 	"\x05Event\x121\n" +
 	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12*\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x16.lockstep.v1.EventKindR\x04kind\x12\x17\n" +
@@ -2825,7 +2817,6 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"revocation\x18( \x01(\x04R\n" +
 	"revocation\x12\x15\n" +
 	"\x06ttl_ns\x18) \x01(\x03R\x05ttlNs\x12\x10\n" +
-	"\x03and\x183 \x01(\rR\x03and\x12\x10\n" +
 	"\x03age\x184 \x01(\x04R\x03age\x12.\n" +
 	"\arevoker\x18U \x01(\v2\x14.lockstep.v1.RevokerR\arevoker\x12\x19\n" +
 	"\bclock_ns\x18Z \x01(\x03R\aclockNs\x12\x14\n" +

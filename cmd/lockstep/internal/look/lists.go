@@ -124,7 +124,8 @@ func waitersCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:   "waiters [PREFIX]",
 		Short: "List waiting requests in the order in which they will be served",
 		Long: `Lists the requests that wait for a lock at or below PREFIX, in the order in which they will be
-served. AHEAD is how many requests are served before this one.` + cli.StaleHelp,
+served. AHEAD is how many requests are served before this one. A request for several locks has a
+row at each of them, with the same WAITER.` + cli.StaleHelp,
 		Example: `  lockstep waiters
   lockstep waiters /orders/eu/42`,
 		Args:              cli.PrefixArg,

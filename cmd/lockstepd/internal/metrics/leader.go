@@ -91,6 +91,9 @@ func (m *Metrics) Led(_ *engine.Engine, a *replica.Applied, now engine.LogTime) 
 	}
 	for i := range a.Outcome.Events {
 		ev := &a.Outcome.Events[i]
+		if ev.Further {
+			continue // a wait for several locks counts once
+		}
 		l.event(ev, closed, now)
 		if ev.Kind == engine.EventQueued && ev.Command != 0 { // a lease repeats its request, and is queued once
 			if r, is := a.Outcome.Results[ev.Command-1].(*engine.Leased); is {

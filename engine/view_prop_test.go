@@ -1,0 +1,186 @@
+package engine
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+)
+
+// eachChange draws a log, and calls check with the events of each entry and the states around it.
+func eachChange(t *rapid.T, check func(before, after *View, events []Event)) {
+	limits := smallLimits()
+	limits.Locks, limits.HoldingsPerSession = 8, 9
+	w := newWorld(limits)
+	e := New(Config{Epoch: 1, Limits: limits})
+	for _, entry := range w.log(t, 100+pick(t, 200, "entries"), 2) {
+		before := e.View()
+		events := e.Apply(entry).Events
+		check(before, e.View(), events)
+	}
+}
+
+// claim is what all views know of a grant or a wait at one lock.
+type claim struct {
+	path    string
+	session SessionID
+	mode    Mode
+	token   Token
+	waiter  WaiterID
+}
+
+func claimOfWaiter(w Waiter) claim { return claim{w.Path, w.Session, w.Mode, w.Converts, w.ID} }
+
+func claimOfGrant(g Grant) claim { return claim{g.Path, g.Session, g.Mode, g.Token, 0} }
+
+// watcher knows only the events.
+type watcher struct{ grants, waits []claim }
+
+func (w *watcher) follow(ev Event) {
+	endWait := func() {
+		w.waits = slices.DeleteFunc(w.waits, func(c claim) bool { return c.path == ev.Path && c.waiter == ev.Waiter })
+	}
+	endGrant := func(token Token) {
+		w.grants = slices.DeleteFunc(w.grants, func(c claim) bool { return c.token == token })
+	}
+	switch ev.Kind { //nolint:exhaustive // the others change no claim
+	case EventQueued:
+		w.waits = append(w.waits, claim{ev.Path, ev.Session, ev.Mode, ev.Token, ev.Waiter})
+	case EventWaitEnded:
+		endWait()
+	case EventGranted, EventConverted:
+		endWait()
+		endGrant(ev.Previous)
+		w.grants = append(w.grants, claim{ev.Path, ev.Session, ev.Mode, ev.Token, 0})
+	case EventLeftBehind:
+		endGrant(ev.Token)
+		w.grants = append(w.grants, claim{path: ev.Path, mode: ev.Mode, token: ev.Token})
+	case EventGrantEnded:
+		endGrant(ev.Token)
+	}
+}
+
+// Events, listings, explanations, sessions and counts show the same grants and waits.
+func TestProp_AllViewsOfAStateAgree(t *testing.T) {
+	searchesLong(t)
+	rapid.Check(t, func(t *rapid.T) {
+		var watched watcher
+		eachChange(t, func(_, v *View, events []Event) {
+			for i, ev := range events {
+				watched.follow(ev)
+				ofWait := ev.Kind == EventQueued || ev.Kind == EventWaitEnded
+				repeats := i > 0 && events[i-1].Kind == ev.Kind && events[i-1].Waiter == ev.Waiter
+				require.Equal(t, ofWait && repeats, ev.Further, "%v", ev)
+			}
+			grants, waits := claimsOfLocks(t, v)
+			require.ElementsMatch(t, grants, watched.grants)
+			require.ElementsMatch(t, waits, watched.waits)
+			require.Len(t, grants, int(v.Counts().Grants))
+
+			owned, wanted := claimsOfSessions(t, v)
+			require.ElementsMatch(t, slices.DeleteFunc(grants, func(c claim) bool { return c.session == 0 }), owned)
+			require.ElementsMatch(t, waits, wanted)
+		})
+	})
+}
+
+// claimsOfLocks returns what the listings show, and compares them with the reads of each lock.
+func claimsOfLocks(t *rapid.T, v *View) (grants, waits []claim) {
+	queues := map[string][]Waiter{}
+	for w := range v.Waiters("/", "", 0) {
+		queues[w.Path] = append(queues[w.Path], w)
+		waits = append(waits, claimOfWaiter(w))
+		require.Contains(t, slices.Collect(v.Waiters(w.Path, "", 0)), w)
+	}
+	for l := range v.Locks("/", "") {
+		for _, g := range l.Holders {
+			grants = append(grants, claimOfGrant(g))
+		}
+		alone, _ := v.Lock(l.Path)
+		require.Equal(t, l, alone)
+		require.Len(t, queues[l.Path], int(l.Waiters), l.Path)
+		var explained []Waiter
+		for _, x := range v.Explain(l.Path, 100) {
+			explained = append(explained, x.Waiter)
+		}
+		require.Equal(t, queues[l.Path], explained)
+		delete(queues, l.Path)
+	}
+	require.Empty(t, queues, "these locks are not listed")
+	return grants, waits
+}
+
+// claimsOfSessions returns what the sessions show, and checks that each request counts once.
+func claimsOfSessions(t *rapid.T, v *View) (grants, waits []claim) {
+	requests := uint64(0)
+	for s := range v.Sessions(0) {
+		for _, g := range v.SessionGrants(s.ID) {
+			grants = append(grants, claimOfGrant(g))
+		}
+		require.Len(t, v.SessionWaiters(s.ID), int(s.Waiters))
+		for _, w := range v.SessionWaiters(s.ID) {
+			requests++
+			waits = append(waits, claimOfWaiter(w))
+			for _, other := range w.And {
+				waits = append(waits, claim{path: other.Path, session: w.Session, mode: other.Mode, waiter: w.ID})
+			}
+		}
+	}
+	require.Equal(t, requests, v.Counts().Waiters)
+	return grants, waits
+}
+
+// Caches drop a lock when they see an event at its path, so no lock may change without one.
+func TestProp_EveryChangeOfALockHasAnEvent(t *testing.T) {
+	searchesLong(t)
+	rapid.Check(t, func(t *rapid.T) {
+		eachChange(t, func(before, after *View, events []Event) {
+			for _, l := range slices.AppendSeq(slices.Collect(before.Locks("/", "")), after.Locks("/", "")) {
+				if slices.ContainsFunc(events, func(ev Event) bool { return ev.Path == l.Path }) {
+					continue
+				}
+				was, is := readLock(before, l.Path), readLock(after, l.Path)
+				if slices.ContainsFunc(events, func(ev Event) bool { return mayRaiseLastToken(ev, l) }) {
+					require.LessOrEqual(t, was.LastToken, is.LastToken)
+					was.LastToken = is.LastToken
+				}
+				require.Equal(t, was, is, "events: %v", events)
+			}
+		})
+	})
+}
+
+// mayRaiseLastToken reports whether an event at another path may change a lock's last token.
+func mayRaiseLastToken(ev Event, l LockInfo) bool {
+	if ev.Kind == EventRulesSet { // see resetFloors
+		onlyValue := len(l.Holders) == 0 && len(l.LockDelays) == 0 && l.Waiters == 0
+		return onlyValue && (ev.Path == everything || ev.Path == namespaceOf(l.Path))
+	}
+	return (ev.Kind == EventGranted || ev.Kind == EventConverted) && within(ev.Path, l.Path)
+}
+
+// lockRead is what clients can read about one lock, except the order of its queue. Requests at other paths and rules change that.
+type lockRead struct {
+	LockInfo
+	waiters   map[WaiterID]Waiter
+	leaseEnds map[SessionID]LogTime
+}
+
+func readLock(v *View, path string) lockRead {
+	r := lockRead{waiters: map[WaiterID]Waiter{}, leaseEnds: map[SessionID]LogTime{}}
+	r.LockInfo, _ = v.Lock(path)
+	for w := range v.Waiters(path, "", 0) {
+		if w.Path == path {
+			w.Ahead = 0
+			r.waiters[w.ID] = w
+		}
+	}
+	filtered := v.For("p")
+	for _, g := range r.Holders {
+		if filtered.IsLease(g.Session) {
+			r.leaseEnds[g.Session] = filtered.LeaseEnd(g.Session)
+		}
+	}
+	return r
+}
