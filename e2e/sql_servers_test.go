@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -37,38 +38,53 @@ type sqlServer struct {
 	guard fence.SQL
 	// port is set for PostgreSQL.
 	port string
+	// crash stops PostgreSQL without a checkpoint, and start starts it again.
+	crash, start func()
 }
 
-// startPostgreSQL starts a server that ends with the test.
-func startPostgreSQL(t *testing.T) *sqlServer {
+// postgreSQLPlace returns the directory of PostgreSQL's programs, an empty directory, and the prefix of a command that runs as
+// the owner of the latter.
+func postgreSQLPlace(t *testing.T) (bin, dir string, as []string) {
 	t.Helper()
 	debian, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
 	initdb, err := filepath.EvalSymlinks(testenv.Program(t, "initdb", debian...)) // the other programs are beside the real file
 	require.NoError(t, err)
-	bin, dir := filepath.Dir(initdb), sqlDirectory(t)
-	var as []string
+	dir = sqlDirectory(t)
 	if os.Geteuid() == 0 { // PostgreSQL refuses to run as root
 		const nobody = 65534
 		require.NoError(t, os.Chown(dir, nobody, nobody))
 		id := strconv.Itoa(nobody)
 		as = []string{testenv.Program(t, "setpriv"), "--reuid", id, "--regid", id, "--clear-groups", "--pdeathsig", "keep"}
 	}
+	return filepath.Dir(initdb), dir, as
+}
+
+// startPostgreSQL starts a server that ends with the test.
+func startPostgreSQL(t *testing.T) *sqlServer {
+	t.Helper()
+	bin, dir, as := postgreSQLPlace(t)
 	succeedIn(t, dir, append(as, bin+"/initdb", "-D", dir, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync")...)
 	_, port, err := net.SplitHostPort(harness.FreeAddress(t))
 	require.NoError(t, err)
-	command := append(as, bin+"/postgres", "-D", dir, "-h", "127.0.0.1", "-p", port, "-k", "", "-F")
-	p := harness.Start(t, harness.Command{Path: command[0], Args: command[1:], Dir: dir})
-	t.Cleanup(func() { // SIGKILL would leave its shared memory behind
-		p.Signal(t, syscall.SIGQUIT)
-		p.Wait(t)
-	})
+	command := append(as, bin+"/postgres", "-D", dir, "-h", "127.0.0.1", "-p", port, "-k", "", "-F",
+		"--max_connections=300", "--max_prepared_transactions=100")
 	address := "postgres://postgres@127.0.0.1:" + port + "/postgres?sslmode=disable"
 	s := &sqlServer{
-		DB: connectSQL(t, p, "postgres", address), port: port, guard: fence.SQL{Dollar: true},
+		port: port, guard: fence.SQL{Dollar: true},
 		shell: []string{bin + "/psql", "-X", "-v", "ON_ERROR_STOP=1", "-v", "VERBOSITY=verbose", address},
 		file:  "postgresql.sql", verb: "SELECT", parameters: "$1, $2, $3",
 		waiting: "SELECT count(*) FROM pg_locks WHERE NOT granted",
 	}
+	s.start = func() {
+		p := harness.Start(t, harness.Command{Path: command[0], Args: command[1:], Dir: dir})
+		s.crash = sync.OnceFunc(func() { // SIGKILL would leave its shared memory behind
+			p.Signal(t, syscall.SIGQUIT)
+			p.Wait(t)
+		})
+		t.Cleanup(s.crash)
+		s.DB = connectSQL(t, p, "postgres", address)
+	}
+	s.start()
 	s.prepare(t)
 	return s
 }

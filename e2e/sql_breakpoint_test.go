@@ -1,0 +1,175 @@
+//go:build unix
+
+package e2e
+
+import (
+	"bytes"
+	"encoding/binary"
+	"io"
+	"net"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+)
+
+// sqlBreakpoint is a proxy for PostgreSQL that holds a program at one step. Each statement is a step, "before STATEMENT", at which
+// the statement is in transit. A statement that ends a transaction has a second step, "after STATEMENT", at which its answer is.
+//
+// The server does not notice the death of a program that is held, as if the program's machine had crashed.
+type sqlBreakpoint struct {
+	// stops gets each step with its number, counted from 0, until it returns true.
+	stops func(n int, step string) bool
+	// resumed is closed to let the program go on. answered is closed once the server has dealt with the statement.
+	resumed, answered chan struct{}
+
+	mu    sync.Mutex
+	steps []string
+	hit   bool
+}
+
+var endsTransaction = regexp.MustCompile("COMMIT|ROLLBACK|PREPARE")
+
+// breakAtStep stops at the step with a number. With -1 it only records the steps.
+func breakAtStep(number int) *sqlBreakpoint {
+	return &sqlBreakpoint{
+		stops:   func(n int, _ string) bool { return n == number },
+		resumed: make(chan struct{}), answered: make(chan struct{}),
+	}
+}
+
+// breakAt stops at the first step that matches a regular expression.
+func breakAt(pattern string) *sqlBreakpoint {
+	b, re := breakAtStep(-1), regexp.MustCompile(pattern)
+	b.stops = func(_ int, step string) bool { return re.MatchString(step) }
+	return b
+}
+
+// url returns the address of a schema behind the breakpoint. A nil breakpoint returns the direct address.
+func (b *sqlBreakpoint) url(t *testing.T, s sqlSchema) string {
+	t.Helper()
+	address := "127.0.0.1:" + s.server.port
+	if b == nil {
+		return s.url(address)
+	}
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { listener.Close() })
+	go func() {
+		for {
+			program, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			go b.serve(program, address, t.Context().Done())
+		}
+	}()
+	return s.url(listener.Addr().String()) + "&binary_parameters=yes" // one round trip for each statement
+}
+
+// await waits until the program is held.
+func (b *sqlBreakpoint) await(t *testing.T, p *harness.Process) {
+	t.Helper()
+	harness.Eventually(t, "the breakpoint", func() bool {
+		require.False(t, p.Ended(), "the program ended before the breakpoint: %s", p.Output())
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		return b.hit
+	})
+}
+
+// resume delivers the message in transit, even if the program is dead, and waits for the server.
+func (b *sqlBreakpoint) resume() {
+	close(b.resumed)
+	<-b.answered
+}
+
+// seen returns the steps so far.
+func (b *sqlBreakpoint) seen() []string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Clone(b.steps)
+}
+
+// pass records a step, waits if it is the breakpoint, and reports whether it was.
+func (b *sqlBreakpoint) pass(step string, over <-chan struct{}) bool {
+	b.mu.Lock()
+	stop := !b.hit && b.stops(len(b.steps), step)
+	b.hit = b.hit || stop
+	b.steps = append(b.steps, step)
+	b.mu.Unlock()
+	if stop {
+		select {
+		case <-b.resumed:
+		case <-over:
+		}
+	}
+	return stop
+}
+
+// serve forwards the requests of one connection and their answers in turn.
+func (b *sqlBreakpoint) serve(program net.Conn, address string, over <-chan struct{}) {
+	defer program.Close()
+	server, err := net.Dial("tcp", address)
+	if err != nil {
+		return
+	}
+	defer server.Close()
+	// The first message has no type, so it gets one for reading.
+	request, err := readPostgreSQL(io.MultiReader(strings.NewReader("0"), program), "0")
+	if err != nil {
+		return
+	}
+	request = request[1:]
+	for err == nil {
+		statement := statementOf(request)
+		held := statement != "" && b.pass("before "+statement, over)
+		server.Write(request)
+		answer, closed := readPostgreSQL(server, "Z") // ReadyForQuery
+		if endsTransaction.MatchString(statement) {
+			held = b.pass("after "+statement, over) || held
+		}
+		if held {
+			close(b.answered)
+		}
+		program.Write(answer)
+		if closed != nil {
+			return
+		}
+		request, err = readPostgreSQL(program, "QS") // Query or Sync
+	}
+}
+
+// readPostgreSQL reads messages up to one of the given types. A message has a type, a length that includes itself, and a body:
+// https://www.postgresql.org/docs/15/protocol-message-formats.html.
+func readPostgreSQL(r io.Reader, lastTypes string) ([]byte, error) {
+	var all bytes.Buffer
+	for {
+		var header [5]byte
+		if _, err := io.ReadFull(r, header[:]); err != nil {
+			return all.Bytes(), err
+		}
+		all.Write(header[:])
+		_, err := io.CopyN(&all, r, int64(binary.BigEndian.Uint32(header[1:]))-4)
+		if err != nil || strings.IndexByte(lastTypes, header[0]) >= 0 {
+			return all.Bytes(), err
+		}
+	}
+}
+
+// statementOf returns the SQL of a request that begins with Query or Parse, and otherwise "".
+func statementOf(request []byte) string {
+	fields := strings.Split(string(request[5:]), "\x00")
+	switch request[0] {
+	case 'Q':
+		return fields[0]
+	case 'P':
+		return fields[1]
+	}
+	return ""
+}
