@@ -98,9 +98,7 @@ func runImage(t *testing.T, p *place, code string) {
 		return p.container(t, slices.Concat(entrypoint, part("CMD"))...)
 	})
 
-	hold := slices.Index(entrypoint, "--min-hold")
-	require.Positive(t, hold)
-	entrypoint = slices.Delete(entrypoint, hold, hold+2) // so that the container ends with its command
+	entrypoint = slices.Delete(entrypoint, slices.Index(entrypoint, "--once-per"), len(entrypoint)-1) // so that each container runs
 	failed := p.container(t, slices.Concat(entrypoint, []string{"sh", "-c", "exit 7"})...)
 	assert.Equal(t, 7, failed.Wait(t), failed.Output())
 

@@ -78,16 +78,19 @@ func seconds(t *testing.T, text string) time.Duration {
 func (p *place) service(t *testing.T, code string) *harness.Process {
 	t.Helper()
 	line := unit(t, p.here(code))["Service"]["ExecStart"]
-	require.NotRegexp(t, `[%$'"\\;]`, line, "systemd would change this line")
+	require.NotRegexp(t, `[%$'\\;]`, line, "systemd would change this line")
 	// systemd looks for programs in folders of its own, and /usr/local/bin is one of them.
 	env := []string{"PATH=" + p.dir + ":/usr/bin:/bin", "LANG=C.UTF-8", "INVOCATION_ID=1", "JOURNAL_STREAM=1:1"}
-	return p.start(t, env, strings.Fields(line)...)
+	var words []string
+	for _, word := range regexp.MustCompile(`"[^"]*"|\S+`).FindAllString(line, -1) {
+		words = append(words, strings.Trim(word, `"`))
+	}
+	return p.start(t, env, words...)
 }
 
 func checkTimer(t *testing.T, _ *place, code string) {
 	timer := unit(t, code)["Timer"]
-	assert.NotEmpty(t, timer["OnCalendar"])
-	assert.Less(t, seconds(t, timer["AccuracySec"]), 30*time.Second, "servers may differ by this much, which --min-hold must cover")
+	assert.Equal(t, "02:00 UTC", timer["OnCalendar"], "the service has this schedule")
 }
 
 func runOneshotService(t *testing.T, p *place, code string) {

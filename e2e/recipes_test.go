@@ -3,13 +3,11 @@
 package e2e
 
 import (
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -85,11 +83,12 @@ func TestCommandLinePage(t *testing.T) {
 type place struct {
 	c   *harness.Cluster
 	dir string
+	// schedule fires daily at the time when the place was made.
+	schedule string
 }
 
-// note is a program that writes down its name and arguments, and prints them. It has the pipe open until its end.
+// note is a program that writes down its name and arguments, and prints them.
 const note = `#!/bin/sh
-exec 3<>"${0%/*}/pipe"
 line="${0##*/}${*:+ $*}"
 echo "$line" >>"${0%/*}/log"
 echo "$line"
@@ -97,8 +96,7 @@ echo "$line"
 
 func newPlace(t *testing.T, c *harness.Cluster) *place {
 	t.Helper()
-	p := &place{c: c, dir: t.TempDir()}
-	require.NoError(t, syscall.Mkfifo(filepath.Join(p.dir, "pipe"), 0o600))
+	p := &place{c: c, dir: t.TempDir(), schedule: time.Now().UTC().Format("4 15 * * *")}
 	require.NoError(t, os.Symlink(harness.Binary(t, "lockstep"), filepath.Join(p.dir, "lockstep")))
 	for _, name := range []string{"report", "ansible-playbook", "manage.py"} {
 		p.program(t, name, note)
@@ -112,13 +110,10 @@ func (p *place) program(t *testing.T, name, script string) {
 	require.NoError(t, os.WriteFile(filepath.Join(p.dir, name), []byte(script), 0o700))
 }
 
-// here returns the code with this place's folder instead of those that the page names. Nothing here
-// depends on how fast the machine is, so the lock is held for longer after a short job.
+// here returns the code with this place's folder instead of those that the page names. It moves the schedule to
+// the time of the test, so that the tick neither is early nor changes meanwhile.
 func (p *place) here(code string) string {
-	return strings.NewReplacer(
-		"/usr/local/bin", p.dir, "/opt/shop", p.dir, "/run/", p.dir+"/",
-		"--min-hold 30s", "--min-hold 10m", `"--min-hold", "30s"`, `"--min-hold", "10m"`, "--min-hold, 30s", "--min-hold, 10m",
-	).Replace(code)
+	return strings.NewReplacer("/usr/local/bin", p.dir, "/opt/shop", p.dir, "/run/", p.dir+"/", "0 2 * * *", p.schedule).Replace(code)
 }
 
 // client returns the variables that the page describes for clients without a configuration file.
@@ -160,43 +155,18 @@ func (p *place) log(t *testing.T) []string {
 func (p *place) onlyOneRuns(t *testing.T, path, want string, start func() *harness.Process) {
 	t.Helper()
 	servers := []*harness.Process{start(), start(), start()}
-	var one *harness.Process
-	harness.Eventually(t, "the end of two of three jobs", func() bool {
-		ended := 0
-		for _, s := range servers {
-			if s.Ended() {
-				ended++
-			} else {
-				one = s
-			}
-		}
-		return ended == 2
-	})
-	one.Line(t, "report")
-	late := start()
-	for _, s := range append(servers, late) {
-		if s != one {
-			assert.Zero(t, s.Wait(t))
-			assert.Empty(t, s.Output())
-		}
+	for _, s := range servers {
+		s.Wait(t)
 	}
-	p.waitForJobs(t)
-	code, out := p.c.Run(t, "release", path, "--force") // or the job would hold the lock for --min-hold
-	require.Zero(t, code, out)
-	assert.Zero(t, one.Wait(t))
-	assert.Regexp(t, "^"+want+"$", one.Output())
+	output := ""
+	for _, s := range append(servers, start()) {
+		assert.Zero(t, s.Wait(t))
+		output += s.Output()
+	}
+	assert.Regexp(t, "^"+want+"$", output)
 	assert.Len(t, p.log(t), 1)
-}
-
-// waitForJobs waits until no program has the pipe open. A process ID would say nothing about a container.
-func (p *place) waitForJobs(t *testing.T) {
-	t.Helper()
-	pipe, err := os.OpenFile(filepath.Join(p.dir, "pipe"), os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	require.NoError(t, err)
-	defer pipe.Close()
-	require.NoError(t, pipe.SetReadDeadline(time.Now().Add(time.Minute)))
-	_, err = io.ReadAll(pipe)
-	require.NoError(t, err)
+	code, out := p.c.Run(t, "set", path, "") // the next recipe may have the same tick
+	require.Zero(t, code, out)
 }
 
 // useClientFile puts the file beside the certificates of a client, and connects with nothing else.

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"lockstep/client"
+	"lockstep/client/once"
 	"lockstep/cmd/lockstep/internal/holding"
 	"lockstep/cmd/lockstep/internal/socket"
 	"lockstep/internal/access"
@@ -27,6 +28,7 @@ const (
 	ExitOK            = 0
 	ExitFailure       = 1
 	ExitUsage         = 64
+	ExitRecord        = 65
 	ExitUnavailable   = 69
 	ExitSystem        = 71
 	ExitNotAcquired   = 75
@@ -78,6 +80,10 @@ var specificExits = []exitRule{
 		"to see which are used, and why: lockstep config"},
 	{certs.ErrExpired, ExitNotPermitted, "renew the certificate that the message names: lockstepd certs renew --help"},
 	{certs.ErrKind, ExitNotPermitted, "use a client's certificate: lockstepd certs client --help"},
+	{once.ErrUnfinished, ExitRecord, "check what that run left behind; to run the tick again: --once ID --retry"},
+	{once.ErrFailed, ExitRecord, "to run the tick again: --once ID --retry"},
+	{once.ErrTooOld, ExitRecord, "to see the record: lockstep get PATH"},
+	{once.ErrNoRecord, ExitRecord, "to see the value: lockstep get PATH; to clear it: lockstep set PATH ''"},
 	{access.ErrFile, ExitUsage, ""},
 	{client.ReasonLockout, ExitNotAcquired, "to see the rules: lockstep acl; to confirm a change: --yes"},
 	{client.ReasonForbidden, ExitNotPermitted, "see your rights: lockstep acl"},

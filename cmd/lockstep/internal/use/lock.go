@@ -64,6 +64,7 @@ type lockFlags struct {
 	began time.Time
 	// value is the value of the lock while CMD runs; nil leaves the value unchanged.
 	value []byte
+	once  onceFlags
 }
 
 func lockCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -84,6 +85,8 @@ its environment. For several locks, the second has LOCKSTEP_TOKEN_2 and so on, i
 which you named them. CMD can call "lockstep convert" and "lockstep validate". A resource that
 CMD writes to should refuse a token that is not above the highest floor it has seen: only
 fencing protects the resource from a CMD that was frozen.
+
+` + onceHelp + `
 
 With --permits 1/3, LOCKSTEP_PERMIT is 1, 2 or 3, and no two commands have the same number at a
 time: it can name one of three devices. With 2/3, it has two numbers. Each number is a lock below
@@ -118,12 +121,14 @@ that group may then outlive the lock.
 Exit codes: CMD's own; if a signal ended CMD, lockstep dies of the same signal; 75 not
 acquired, 69 service unavailable, 77 not permitted, 64 wrong usage, 127 CMD not found, 126 CMD
 not executable. If others hold the lock, 0 with --skip, and N with --conflict-exit-code N.
+65 means that the record of ticks forbids the run.
 76 means that CMD got SIGTERM or SIGKILL because the lock was lost, revoked or at the end of
 --hold. That counts even if CMD then exits with 0: its work may be unfinished.
 lockstep takes no lock for a CMD that it cannot run.`,
 		Example: `  lockstep lock /backup -- ./backup.sh
   lockstep lock /deploy --try -- make deploy || echo "another deployment is running"
-  lockstep lock /cron/report --skip --min-hold 30s -- ./report.sh     # in the crontab of every host
+  lockstep lock /cron/report --once-per '0 2 * * *' --time-zone UTC -- ./report.sh     # in every crontab
+  lockstep lock /migrations --once v4.2 --retry -- ./migrate.sh
   lockstep lock /reports --shared --wait 30s -- ./report.py
   lockstep lock /crawlers --permits 1/5 -- ./crawl.sh     # at most five at a time
   lockstep lock /accounts/7 /accounts/12 shared:/rates -- ./transfer.sh 7 12
@@ -149,14 +154,21 @@ lockstep takes no lock for a CMD that it cannot run.`,
 			if err != nil {
 				return err
 			}
+			if err := f.chooseTick(cmd.Flags(), locks[0]); err != nil {
+				return err
+			}
+			if f.once.id != "" {
+				return runOnce(cmd.Context(), conn, out, locks, args[cmd.ArgsLenAtDash():], f)
+			}
 			return runLocked(cmd.Context(), conn, out, locks, args[cmd.ArgsLenAtDash():], f)
 		},
 	}
 	cmd.SetFlagErrorFunc(unknownFlag)
 	flags := cmd.Flags()
 	f.define(flags)
-	flags.BoolVar(&f.skip, "skip", false, "if others hold the lock, now or until --wait ends, exit with 0 and print nothing: "+
-		"for cron jobs (on a terminal and in a CI system, it says what it waits for)")
+	f.once.define(flags)
+	flags.BoolVar(&f.skip, "skip", false, "if others hold the lock, now or until --wait ends, exit with 0 and print nothing "+
+		"(on a terminal and in a CI system, it says what it waits for)")
 	flags.IntVar(&f.conflictCode, "conflict-exit-code", cli.ExitNotAcquired,
 		"exit code if others hold the lock, now with --try or until --wait ends")
 	flags.BoolVar(&f.reentrant, "reentrant", false, "run CMD at once if this process runs under the lock already")
@@ -165,7 +177,7 @@ lockstep takes no lock for a CMD that it cannot run.`,
 	flags.DurationVar(&f.hold, "hold", 0,
 		"hold the lock at most this long; CMD gets SIGTERM up to a quarter of it earlier (default: as long as CMD runs)")
 	flags.DurationVar(&f.minHold, "min-hold", 0,
-		"hold the lock at least this long, so that hosts whose clocks differ run a short cron job once")
+		"hold the lock at least this long, to keep the starts of two runs apart")
 	flags.DurationVar(&f.ttl, "ttl", defaultTTL, "session TTL: the service frees the lock after this long without a heartbeat")
 	flags.DurationVar(&f.delay, "delay", 0, "lock delay: if the lock is lost, keep it closed this long so that CMD's last writes can settle")
 	flags.DurationVar(&f.yield, "yield", defaultYield, "how long CMD may take to stop after the lock is revoked")
@@ -264,17 +276,23 @@ func runLocked(
 		return err
 	}
 	defer c.Close()
+	warnOfExpiry(conn, out, time.Now())
+	if done, err := f.once.isDone(connecting, conn, out, c, locks[0].Path); done || err != nil {
+		return err
+	}
 	session, err := c.NewSession(connecting, client.WithTTL(f.ttl),
 		client.WithGrace(f.ttl/graceDivisor), client.WithLabel(f.label(command[0])), withOuterSessions(c))
 	if err != nil {
 		return err
 	}
-	warnOfExpiry(conn, out, time.Now())
 	j := &job{conn: conn, out: out, flags: f, client: c, session: session, over: make(chan struct{})}
 	j.revoked, j.revoke = context.WithCancel(context.Background())
 	defer j.cleanUp(ctx)
 	if err := j.take(ctx, locks); err != nil {
 		return conflictExit(out, err, f)
+	}
+	if due, err := j.beginTick(ctx); !due {
+		return err
 	}
 	return j.run(ctx, holding.Command{Path: executable, Args: command, KillDaemons: f.killDaemons}, requested, borrowed)
 }
@@ -324,7 +342,7 @@ func acquire(
 	lock := session.Locks(locks, append(options, client.WithOwner(lockOwner))...)
 	w := &waitMonitor{
 		out: out, timeout: conn.Timeout, client: c, session: session, paths: lock.Paths(),
-		quiet: f.skip && !isInteractive(out), latest: f.latest,
+		quiet: (f.skip || f.once.id != "") && !isInteractive(out), latest: f.latest,
 	}
 	got, err := requestLocks(ctx, out, w, lock, f)
 	if err == nil && f.latest {

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/once"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/holding"
 	"lockstep/cmd/lockstep/internal/socket"
@@ -32,6 +34,8 @@ type job struct {
 	revoked context.Context
 	revoke  context.CancelFunc
 	over    chan struct{}
+	// tick is nil unless the job has started a tick.
+	tick *once.Run
 	// ended is set when the command has ended.
 	ended atomic.Bool
 
@@ -87,6 +91,10 @@ func (j *job) run(ctx context.Context, command holding.Command, requested []clie
 	maps.Copy(state, borrowed)
 	command.Env = environment(append(lockVariables(requested, state),
 		socket.Variable+"="+controls.Path(), fmt.Sprintf("%s=%d", sessionVariable, j.session.ID()))...)
+	if j.tick != nil {
+		command.Env = slices.DeleteFunc(command.Env, func(v string) bool { return strings.HasPrefix(v, tickVariable+"=") })
+		command.Env = append(command.Env, tickVariable+"="+j.flags.once.id)
+	}
 	command.Files, command.Scratch = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, controls.Dir()
 	window := j.session.TTL() - j.session.Grace()
 	if j.flags.hold > 0 {
@@ -100,6 +108,7 @@ func (j *job) run(ctx context.Context, command holding.Command, requested []clie
 	})
 	j.ended.Store(true)
 	j.failed = started && (outcome.Lost || outcome.Code != 0)
+	j.finishTick(ctx, started && !j.failed)
 	if outcome.Lost {
 		return j.lost(err)
 	}

@@ -1,0 +1,140 @@
+package clienttest
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lockstep/client"
+	"lockstep/nodes/nodestest"
+)
+
+// stepTime is how long a message of the holder travels, and how long its work takes.
+const stepTime = 10 * time.Millisecond
+
+// Fault is what EachStep does to a recipe.
+type Fault string
+
+// The faults of EachStep. The holder keeps its locks through the last two.
+const (
+	KillHolder   Fault = "holder killed"
+	FreezeHolder Fault = "holder frozen"
+	KillLeader   Fault = "leader killed"
+	LoseMessage  Fault = "message lost"
+)
+
+// Trial is one run of a recipe on a new cluster, with one fault at one step.
+type Trial struct {
+	*Cluster
+	Fault Fault
+	// Holder is the client that the fault hits. Other stays healthy.
+	Holder, Other *client.Client
+
+	host string
+	step int
+	// stopped is closed when the holder is killed or frozen, and resumed when the others have finished.
+	stopped, resumed chan struct{}
+	// more is set if the holder had steps left at the fault.
+	more bool
+}
+
+// EachStep calls test in virtual time for each fault and each step of the holder. A step is a request, an answer, or a call of
+// Trial.Work. The test must call Trial.Run once.
+func EachStep(t *testing.T, test func(*testing.T, *Trial)) {
+	for _, fault := range []Fault{KillHolder, FreezeHolder, KillLeader, LoseMessage} {
+		for step, more := 0, true; more && !t.Failed(); step++ {
+			trial := &Trial{Fault: fault, step: step}
+			t.Run(fmt.Sprintf("%s at step %d", fault, step), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					trial.start(t)
+					test(t, trial)
+				})
+			})
+			more = trial.more
+		}
+	}
+}
+
+func (r *Trial) start(t *testing.T) {
+	r.Cluster = Start(t, nodestest.Config{})
+	r.Leader()
+	r.Holder, r.host = r.Connect(t)
+	r.Other, _ = r.Connect(t)
+	r.stopped, r.resumed = make(chan struct{}), make(chan struct{})
+	r.Sleep(time.Second) // until both have found the leader
+	for _, node := range r.Names() {
+		r.Net().SetLatency(r.host, node, stepTime)
+		r.Net().SetLatency(node, r.host, stepTime)
+	}
+}
+
+// Sleep lets time pass on the cluster's clock.
+func (c *Cluster) Sleep(d time.Duration) { <-c.Clocks().Mono.After(d) }
+
+// Run starts holder, injects the fault, and calls others. A frozen holder then wakes up. Run returns when both have returned. Their
+// context ends after two minutes.
+func (r *Trial) Run(holder, others func(context.Context)) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		holder(ctx)
+	}()
+	r.Sleep(time.Duration(r.step)*stepTime + stepTime/2)
+	r.more = !isClosed(ended)
+	r.inject()
+	defer func() {
+		if r.Fault == KillHolder {
+			_ = r.Holder.Close() // never fails
+		}
+		r.Net().Resume(r.host)
+		close(r.resumed)
+		<-ended
+	}()
+	others(ctx)
+}
+
+func (r *Trial) inject() {
+	switch r.Fault {
+	case KillHolder:
+		close(r.stopped)
+		r.Net().Kill(r.host)
+		for _, node := range r.Names() {
+			r.Net().Partition(r.host, node)
+		}
+	case FreezeHolder:
+		close(r.stopped)
+		r.Net().Pause(r.host)
+	case KillLeader:
+		r.Crash(r.Leader())
+	case LoseMessage:
+		for _, node := range r.Names() {
+			r.Net().ResetConnections(r.host, node)
+		}
+	}
+}
+
+// Work is one step of the holder's own work. It blocks while the holder is frozen, and returns false if the holder was killed.
+func (r *Trial) Work() (alive bool) {
+	r.Sleep(stepTime)
+	if !isClosed(r.stopped) {
+		return true
+	}
+	<-r.resumed
+	return r.Fault != KillHolder
+}
+
+// Survives reports whether the holder must succeed in spite of the fault.
+func (r *Trial) Survives() bool { return r.Fault == KillLeader || r.Fault == LoseMessage }
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
