@@ -1,0 +1,283 @@
+package e2e
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/lib/pq"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"lockstep/chaos/process/relay"
+	"lockstep/client"
+	"lockstep/e2e/harness"
+)
+
+// shellBreakpoint is read by bash before the script. It holds the script before the command that the file "break" names, until the
+// file "held" is removed.
+const shellBreakpoint = `set -T
+trap 'if [[ -e break && $BASH_COMMAND == "$(<break)" ]]; then mv break held; while [[ -e held ]]; do sleep 0.2; done; fi' DEBUG
+`
+
+// dbPair is two hosts that run docs/examples/failover. A writer tries to commit on each of them all the time.
+type dbPair struct {
+	// primary and standby are the roles that awaitBoth saw last.
+	primary, standby *dbHost
+	client           *client.Client
+	lock             string
+	relay            *relay.Relay
+
+	lastID       atomic.Int64
+	mu           sync.Mutex
+	acknowledged []int64
+}
+
+// dbHost is the script with all that it starts.
+type dbHost struct {
+	name, dir, address string
+	command            harness.Command
+	script             *harness.Process
+	// links names the host's routes through the relay.
+	links   []string
+	db      *sql.DB
+	commits atomic.Int64
+}
+
+// startDBPair sets two hosts up as docs/recipes.md says, and starts them. edits change the script, as in exampleText.
+func startDBPair(t *testing.T, c *harness.Cluster, edits ...string) *dbPair {
+	bin, dir, as := postgreSQLPlace(t)
+	p := &dbPair{client: c.Client(t), lock: "/" + filepath.Base(dir), relay: relay.New(relay.Quality{}, rand.New(rand.NewPCG(1, 0)))}
+	t.Cleanup(p.relay.Close)
+	p.relay.Know("anybody", netip.MustParseAddr("127.0.0.1"))
+	a := &dbHost{name: "a", dir: dir + "/a/", address: harness.FreeAddress(t)}
+	b := &dbHost{name: "b", dir: dir + "/b/", address: harness.FreeAddress(t)}
+	p.primary, p.standby = a, b
+
+	// The servers' user may not be able to read the originals.
+	succeedIn(t, dir, "cp", "-r", harness.Binary(t, "lockstep"), c.Data+"/client", ".")
+	succeedIn(t, dir, "chmod", "-R", "a+rX", "lockstep", "client")
+	require.NoError(t, os.WriteFile(dir+"/breakpoint", []byte(shellBreakpoint), 0o644))
+	succeedIn(t, dir, append(as, "mkdir", "a", "b")...)
+	succeedIn(t, a.dir, append(as, bin+"/initdb", "-D", "data", "-U", "postgres", "-A", "trust", "--no-locale", "-N", "--wal-segsize=1")...)
+	settings := exampleText(t, "failover/postgresql.conf") + "listen_addresses = '127.0.0.1'\nunix_socket_directories = ''\n" +
+		"fsync = off\nshared_buffers = 4MB\ndynamic_shared_memory_type = mmap\n"
+	require.NoError(t, os.WriteFile(a.dir+"data/postgresql.conf", []byte(settings), 0o600))
+	succeedIn(t, a.dir, append(as, "sh", "-c", `echo 'CREATE TABLE commits (id bigint)' | "$0" --single -D data postgres`, bin+"/postgres")...)
+	code, output := c.Run(t, "set", p.lock, "a", "--if-version", "0")
+	require.Zero(t, code, output)
+
+	for h, peer := range map[*dbHost]*dbHost{a: b, b: a} {
+		var endpoints []string
+		for _, n := range c.Nodes {
+			endpoints = append(endpoints, p.link(t, n.Address, h))
+		}
+		port := func(address string) string { return strings.TrimPrefix(address, "127.0.0.1:") }
+		succeedIn(t, h.dir, "sh", "-c", `printf %s "$0" >failover.sh; chmod 755 failover.sh`, exampleText(t, "failover/failover.sh", edits...))
+		command := slices.Concat(as, []string{h.dir + "failover.sh"})
+		h.command = harness.Command{Path: command[0], Args: command[1:], Dir: h.dir, Env: []string{
+			"PATH=" + dir + ":" + bin + ":/usr/bin:/bin", "HOME=" + dir, "TMPDIR=" + dir, "BASH_ENV=" + dir + "/breakpoint",
+			"PGDATA=" + h.dir + "data", "PGHOST=127.0.0.1", "PGPORT=" + port(h.address), "PGUSER=postgres",
+			"LOCK=" + p.lock, "TTL=10s", "NAME=" + h.name, "PEER=" + peer.name,
+			"PEER_CONNINFO=host=127.0.0.1 port=" + port(p.link(t, peer.address, h, peer)),
+			client.EnvData + "=" + dir, client.EnvEndpoints + "=" + strings.Join(endpoints, ","), client.EnvOnlyEndpoints + "=true",
+		}}
+		var err error
+		h.db, err = sql.Open("postgres", "postgres://postgres@"+h.address+"/postgres?sslmode=disable&connect_timeout=5")
+		require.NoError(t, err)
+		t.Cleanup(func() { h.db.Close() })
+		h.start(t)
+		go p.write(t.Context(), h)
+	}
+	return p
+}
+
+// link returns an address that leads to another one, unless one of the hosts is cut off.
+func (p *dbPair) link(t *testing.T, to string, hosts ...*dbHost) string {
+	address := harness.FreeAddress(t)
+	require.NoError(t, p.relay.Serve(address, address, to))
+	for _, h := range hosts {
+		h.links = append(h.links, address)
+	}
+	return address
+}
+
+// eachLink applies the relay's Cut or Join to the host's links with Lockstep and with its peer. Its writer is not affected.
+func (h *dbHost) eachLink(change func(from, to string)) {
+	for _, link := range h.links {
+		change("anybody", link)
+		change(link, "anybody")
+	}
+}
+
+func (p *dbPair) write(ctx context.Context, h *dbHost) {
+	for ctx.Err() == nil {
+		time.Sleep(50 * time.Millisecond)
+		id := p.lastID.Add(1)
+		// The statement has no context, because PostgreSQL acknowledges a commit whose wait for the standby is cancelled.
+		if _, err := h.db.Exec(fmt.Sprintf("INSERT INTO commits VALUES (%d)", id)); err != nil {
+			time.Sleep(200 * time.Millisecond)
+			continue
+		}
+		p.mu.Lock()
+		p.acknowledged = append(p.acknowledged, id)
+		p.mu.Unlock()
+		h.commits.Add(1)
+	}
+}
+
+// lost counts the acknowledged commits that a host lacks.
+func (p *dbPair) lost(t *testing.T, h *dbHost) (n int) {
+	t.Helper()
+	p.mu.Lock()
+	ids := pq.Int64Array(slices.Clone(p.acknowledged))
+	p.mu.Unlock()
+	require.NotEmpty(t, ids)
+	awaitFailover(t, h.name+" to answer", func() bool {
+		return h.db.QueryRow("SELECT count(*) FROM (SELECT unnest($1::bigint[]) EXCEPT TABLE commits) AS lost", ids).Scan(&n) == nil
+	})
+	return n
+}
+
+// awaitFailover is like harness.Eventually, for conditions that take several timeouts and starts of servers.
+func awaitFailover(t *testing.T, what string, condition func() bool) {
+	t.Helper()
+	for range 900 {
+		if condition() {
+			return
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	require.Fail(t, "waited too long for "+what)
+}
+
+// awaitBoth waits until the lock's holder has recorded both hosts and commits. It must have all acknowledged commits.
+func (p *dbPair) awaitBoth(t *testing.T) {
+	t.Helper()
+	var names []string
+	awaitFailover(t, "a primary with a standby", func() bool {
+		lock := locksBelow(t, p.client, p.lock)[0]
+		names = strings.Fields(string(lock.Value.Data))
+		// Versions and tokens come from one counter.
+		return len(names) == 2 && len(lock.Holders) == 1 && uint64(lock.Value.Version) > uint64(lock.Holders[0].Token)
+	})
+	if names[0] != p.primary.name {
+		p.primary, p.standby = p.standby, p.primary
+	}
+	p.primary.awaitCommits(t)
+	require.Zero(t, p.lost(t, p.primary), "acknowledged commits are lost")
+}
+
+// awaitCommits waits until the host acknowledges a commit that began after the call.
+func (h *dbHost) awaitCommits(t *testing.T) {
+	t.Helper()
+	before := h.commits.Load()
+	awaitFailover(t, h.name+" to commit", func() bool { return h.commits.Load() > before+1 })
+}
+
+func (h *dbHost) start(t *testing.T) {
+	script := harness.Start(t, h.command)
+	h.script = script
+	t.Cleanup(func() {
+		h.kill(t)
+		if t.Failed() {
+			lines := slices.DeleteFunc(script.Lines(), func(l string) bool { return strings.Contains(l, "INSERT") })
+			t.Logf("%s printed:\n%s", h.name, strings.Join(lines[max(0, len(lines)-40):], "\n"))
+		}
+	})
+}
+
+// processes returns the command lines, by ID, of the processes that name the host's directory, and of their descendants.
+func (h *dbHost) processes() map[int]string {
+	lines, children := map[int]string{}, map[int][]int{}
+	var queue []int
+	dirs, _ := filepath.Glob("/proc/[0-9]*")
+	for _, dir := range dirs {
+		line, _ := os.ReadFile(dir + "/cmdline")
+		stat, _ := os.ReadFile(dir + "/stat")
+		fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
+		if len(fields) < 2 { // it has ended
+			continue
+		}
+		pid, _ := strconv.Atoi(filepath.Base(dir))
+		parent, _ := strconv.Atoi(fields[1])
+		lines[pid], children[parent] = string(line), append(children[parent], pid)
+		if strings.Contains(string(line), h.dir) {
+			queue = append(queue, pid)
+		}
+	}
+	found := map[int]string{}
+	for len(queue) > 0 {
+		found[queue[0]] = lines[queue[0]]
+		queue = append(queue[1:], children[queue[0]]...)
+	}
+	return found
+}
+
+// signal sends a signal to the host's processes whose program begins with prefix, and returns their IDs.
+func (h *dbHost) signal(sig syscall.Signal, prefix string) (pids []int) {
+	for pid, line := range h.processes() {
+		if program, _, _ := strings.Cut(line, "\x00"); strings.HasPrefix(filepath.Base(program), prefix) {
+			syscall.Kill(pid, sig)
+			pids = append(pids, pid)
+		}
+	}
+	slices.Sort(pids)
+	return pids
+}
+
+// freeze stops all processes, also those that are born meanwhile.
+func (h *dbHost) freeze() {
+	var before []int
+	for {
+		stopped := h.signal(syscall.SIGSTOP, "")
+		if slices.Equal(stopped, before) {
+			return
+		}
+		before = stopped
+	}
+}
+
+func (h *dbHost) wake() { h.signal(syscall.SIGCONT, "") }
+
+// kill ends all processes without letting any of them react, and removes the shared memory that a reboot would remove.
+func (h *dbHost) kill(t *testing.T) {
+	h.freeze()
+	h.signal(syscall.SIGKILL, "")
+	h.script.Wait(t)
+	text, _ := os.ReadFile(h.dir + "data/postmaster.pid")
+	if lines := strings.Split(string(text), "\n"); len(lines) > 6 {
+		var key, id int
+		if _, err := fmt.Sscan(lines[6], &key, &id); err == nil {
+			unix.SysvShmCtl(id, unix.IPC_RMID, nil)
+		}
+	}
+	os.Remove(h.dir + "data/postmaster.pid") // its process may linger as a zombie
+}
+
+// breakBefore sets the breakpoint of shellBreakpoint.
+func (h *dbHost) breakBefore(t *testing.T, command string) {
+	require.NoError(t, os.WriteFile(h.dir+"break", []byte(command), 0o644))
+}
+
+func (h *dbHost) awaitBreakpoint(t *testing.T) {
+	t.Helper()
+	awaitFailover(t, "the breakpoint of "+h.name, func() bool {
+		_, err := os.Stat(h.dir + "held")
+		return err == nil
+	})
+}
+
+func (h *dbHost) resume(t *testing.T) { require.NoError(t, os.Remove(h.dir+"held")) }

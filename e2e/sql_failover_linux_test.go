@@ -1,0 +1,171 @@
+package e2e
+
+import (
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
+)
+
+// The commands of docs/examples/failover with which a standby becomes the primary, and with which that takes a standby.
+var (
+	promotionSteps = []string{`stop`, `record "$NAME"`, `start`, `pg_ctl promote`, `commits_wait_for ''`}
+	adoptionSteps  = []string{`commits_wait_for "\"$PEER\""`, `sql CHECKPOINT`, `record "$NAME $PEER"`}
+)
+
+func TestDatabaseFailoverExample(t *testing.T) {
+	testenv.Slow(t, "starts a database server")
+	testenv.Program(t, "bash")
+	postgreSQLPlace(t) // skips without PostgreSQL
+	c := harness.StartCluster(t, harness.Options{})
+	var cases sync.WaitGroup // they mostly wait
+	run := func(name string, test func(*testing.T)) { cases.Go(func() { t.Run(name, test) }) }
+	pair := func(t *testing.T, edits ...string) *dbPair {
+		p := startDBPair(t, c, edits...)
+		p.awaitBoth(t)
+		return p
+	}
+
+	for name, frozen := range map[string]bool{"killed": false, "frozen": true} {
+		run(name+" during promotion", func(t *testing.T) { pair(t).survivesAt(t, promotionSteps, frozen) })
+		run(name+" while it takes a standby", func(t *testing.T) { pair(t).survivesAt(t, adoptionSteps, frozen) })
+	}
+	run("primary killed, frozen and cut off", func(t *testing.T) { pair(t).replacesThePrimary(t) })
+	run("deposed primary, stale standby, crashes", func(t *testing.T) {
+		p := pair(t)
+		assert.Zero(t, p.lostByADeposedPrimary(t))
+		p.primary.wake()
+		p.awaitBoth(t)
+		p.refusesAStaleStandby(t)
+		p.survivesCrashesOfServerAndRewind(t)
+	})
+	run("faults of Lockstep", failoverSurvivesFaultsOfLockstep)
+	run("needs the fence", func(t *testing.T) {
+		assert.Positive(t, pair(t, `record "$NAME" # before`, "#").lostByADeposedPrimary(t))
+	})
+	run("needs the lock", func(t *testing.T) {
+		p := startDBPair(t, c, `lockstep lock "$LOCK" --ttl "${TTL:-30s}" --wait 3s --skip --kill-daemons --`, "LOCKSTEP_TOKEN=0")
+		p.standby.awaitCommits(t)
+		p.primary.awaitCommits(t)
+		assert.Positive(t, p.lost(t, p.primary))
+		assert.Positive(t, p.lost(t, p.standby))
+	})
+	cases.Wait()
+}
+
+// survivesAt causes one failover for each step. The new primary is killed or frozen before that step, and loses its lock.
+func (p *dbPair) survivesAt(t *testing.T, steps []string, frozen bool) {
+	for _, step := range steps {
+		t.Log("before", step)
+		old, next := p.primary, p.standby
+		next.breakBefore(t, step)
+		old.kill(t)
+		breakLocksBelow(t, p.client, p.lock)
+		awaitFailover(t, "the next holder", func() bool { return len(locksBelow(t, p.client, p.lock)[0].Holders) > 0 })
+		old.start(t)
+		next.awaitBreakpoint(t)
+		next.freeze()
+		next.resume(t)
+		breakLocksBelow(t, p.client, p.lock)
+		if strings.Contains(string(locksBelow(t, p.client, p.lock)[0].Value.Data), old.name) {
+			old.awaitCommits(t) // it still has all commits
+		}
+		if frozen {
+			next.wake()
+		} else {
+			next.kill(t)
+			next.start(t)
+		}
+		p.awaitBoth(t)
+	}
+}
+
+// replacesThePrimary leaves it to Lockstep to notice each fault.
+func (p *dbPair) replacesThePrimary(t *testing.T) {
+	p.primary.kill(t)
+	p.standby.awaitCommits(t)
+	p.primary.start(t)
+	p.awaitBoth(t)
+	assert.Contains(t, p.standby.script.Output(), "pg_rewind: servers diverged")
+	assert.NotContains(t, p.standby.script.Output(), "pg_rewind: error")
+
+	p.primary.freeze()
+	p.standby.awaitCommits(t)
+	p.primary.wake()
+	p.awaitBoth(t)
+
+	p.primary.eachLink(p.relay.Cut)
+	p.standby.awaitCommits(t)
+	p.primary.eachLink(p.relay.Join)
+	p.awaitBoth(t)
+}
+
+// lostByADeposedPrimary freezes lockstep and its guard, so that the script and its server go on without the lock. It returns the
+// number of commits that the new primary lacks.
+func (p *dbPair) lostByADeposedPrimary(t *testing.T) int {
+	require.NotEmpty(t, p.primary.signal(syscall.SIGSTOP, "lockstep"))
+	breakLocksBelow(t, p.client, p.lock)
+	p.standby.awaitCommits(t)
+	awaitFailover(t, "a refusal or a lost commit", func() bool {
+		return strings.Contains(p.primary.script.Output(), "write value "+p.lock) || p.lost(t, p.standby) > 0
+	})
+	return p.lost(t, p.standby)
+}
+
+func (p *dbPair) refusesAStaleStandby(t *testing.T) {
+	p.standby.kill(t)
+	p.primary.awaitCommits(t)
+	p.primary.kill(t)
+	breakLocksBelow(t, p.client, p.lock)
+	p.standby.start(t)
+	awaitFailover(t, "the standby to refuse", func() bool { return strings.Contains(p.standby.script.Output(), "may lack commits") })
+	assert.Positive(t, p.lost(t, p.standby))
+	p.primary.start(t)
+	p.awaitBoth(t)
+}
+
+// survivesCrashesOfServerAndRewind kills the postmaster alone, whose workers live on. Then it kills that host while it rejoins.
+func (p *dbPair) survivesCrashesOfServerAndRewind(t *testing.T) {
+	old := p.primary
+	text, err := os.ReadFile(old.dir + "data/postmaster.pid")
+	require.NoError(t, err)
+	postmaster, err := strconv.Atoi(strings.Fields(string(text))[0])
+	require.NoError(t, err)
+	old.script.Signal(t, syscall.SIGSTOP) // or it might get the lock again
+	require.NoError(t, syscall.Kill(postmaster, syscall.SIGKILL))
+	p.standby.awaitCommits(t)
+	old.breakBefore(t, `touch "$work/standby.signal"`)
+	old.wake()
+	old.awaitBreakpoint(t)
+	old.kill(t)
+	old.resume(t)
+	old.start(t)
+	p.awaitBoth(t)
+}
+
+func failoverSurvivesFaultsOfLockstep(t *testing.T) {
+	c := harness.StartCluster(t, harness.Options{})
+	p := startDBPair(t, c)
+	p.awaitBoth(t)
+	first := c.WaitLeader(t)
+	first.Kill(t)
+	second := c.WaitLeader(t)
+	p.awaitBoth(t)
+
+	second.Kill(t)
+	awaitFailover(t, "the primary to stop without a quorum", func() bool { return len(p.primary.signal(0, "postgres")) == 0 })
+	assert.FileExists(t, p.standby.dir+"data/standby.signal")
+	before := p.primary.commits.Load() + p.standby.commits.Load()
+	first.Start(t)
+	second.Start(t)
+	awaitFailover(t, "a new primary", func() bool { return p.primary.commits.Load()+p.standby.commits.Load() > before+1 })
+	p.awaitBoth(t)
+}
