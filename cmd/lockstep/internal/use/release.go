@@ -14,6 +14,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/cmd/lockstep/internal/subtree"
 	"lockstep/internal/render"
 )
 
@@ -25,8 +26,9 @@ type releaseFlags struct {
 
 func releaseCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	var f releaseFlags
+	var recursive recursiveFlags
 	cmd := &cobra.Command{
-		Use:        "release [@FILE | PATH --force [--now] [--token N] [--reason TEXT]]",
+		Use:        "release [@FILE | PATH --force [--now] [--token N | --recursive] [--reason TEXT]]",
 		SuggestFor: []string{"unlock", "revoke", "free"},
 		Short:      "Release locks from lockstep acquire, or take a lock away from its holder",
 		Long: `Releases the locks of a handle. FILE contains the output of "lockstep acquire". Without an argument,
@@ -54,13 +56,18 @@ only resources that check its token (LOCKSTEP_TOKEN) are protected. Use it in em
 Locks above and below PATH stay with their holders. If nobody holds PATH itself, the command names
 them.
 
+--recursive also takes the locks below PATH. It lists all grants first, and ends only those: a
+waiter that gets a lock meanwhile keeps it. It goes on after a refusal, and prints the outcome
+for each grant, also after Ctrl-C. --dry-run prints only the list. Locks above PATH are ignored.
+
 Exit codes: 0 all these grants have ended; 75 at least one has not, or only locks above or below
-PATH are held.`,
+PATH are held (without --recursive); 77 a right is missing.`,
 		Example: `  lockstep release @deploy.lock
   lockstep release /deploy --force --reason "the deployment is stuck"
   lockstep release /deploy --force --token 42     # only the holder with this token
-  lockstep release /deploy --force --now          # without asking the holder`,
-		Args:              cobra.MaximumNArgs(1),
+  lockstep release /deploy --force --now          # without asking the holder
+  lockstep release /jobs --force --recursive --dry-run`,
+		Args:              recursive.args(cobra.MaximumNArgs(1), "PATH"),
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	format := render.OutputFlag(cmd)
@@ -69,6 +76,7 @@ PATH are held.`,
 	flags.BoolVar(&f.now, "now", false, "end the grant at once, without asking its holder")
 	flags.StringVar(&f.reason, "reason", "", "why you take the lock away, for the holder and the audit log")
 	flags.Uint64Var(&f.token, "token", 0, "end only the grant with this token (default: all grants)")
+	recursive.define(cmd, "also take the locks below PATH")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !f.force && (len(args) == 0 || !strings.HasPrefix(args[0], "/")) {
 			h, err := findHandle(out, cmd, args)
@@ -77,11 +85,16 @@ PATH are held.`,
 			}
 			return releaseHandle(cmd.Context(), conn, out, h)
 		}
+		if !f.force && !recursive.dryRun {
+			return cli.Usagef("lockstep release: a lock is released when its holder's command ends; --force takes it away earlier")
+		}
+		if recursive.on {
+			return recursive.run(cmd.Context(), conn, out, args[0], *format, func(c *subtree.Change) error {
+				return c.Release(cmd.Context(), f.take)
+			})
+		}
 		if err := cli.ExactArgs("PATH")(cmd, args); err != nil {
 			return err
-		}
-		if !f.force {
-			return cli.Usagef("lockstep release: a lock is released when its holder's command ends; --force takes it away earlier")
 		}
 		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 			released, err := release(ctx, out, c, args[0], f)

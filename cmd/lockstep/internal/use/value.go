@@ -12,6 +12,7 @@ import (
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/cmd/lockstep/internal/subtree"
 	"lockstep/internal/quote"
 	"lockstep/internal/render"
 )
@@ -85,6 +86,7 @@ type setFlags struct {
 
 func setCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	var f setFlags
+	var recursive recursiveFlags
 	cmd := &cobra.Command{
 		Use:        "set PATH VALUE",
 		SuggestFor: []string{"put", "write"},
@@ -98,12 +100,18 @@ may write, by its token. A command run by "lockstep lock PATH" uses its own toke
 also after "lockstep convert"; within a nested "lockstep lock" it needs --token. Once the lock
 is lost, the service refuses writes with that token.
 
+With an empty VALUE, --recursive also clears the values below PATH. It lists them first, and
+leaves those that change afterwards, and those of held locks. It goes on after a refusal, and
+prints the outcome for each value, also after Ctrl-C. --dry-run prints only the list.
+
 Exit codes: 75 nothing was written, because the lock is held or the value does not have the
-version given by --if-version; 76 the token's grant has ended.`,
+version given by --if-version; 76 the token's grant has ended. With --recursive: 75 a listed
+value was not cleared; 77 a right is missing.`,
 		Example: `  lockstep set /config/limit 100
+  lockstep set /config "" --recursive --dry-run
   lockstep lock /deploy -- sh -c 'lockstep set /deploy "$(hostname)" --until-released; ./deploy.sh'
   lockstep set /config/limit 200 --if-version "$(lockstep get /config/limit -o json | jq -r .value.version)"`,
-		Args:              cli.ExactArgs("PATH", "VALUE"),
+		Args:              recursive.args(cli.ExactArgs("PATH", "VALUE"), "PATH", "VALUE"),
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	f.format = render.OutputFlag(cmd)
@@ -111,7 +119,14 @@ version given by --if-version; 76 the token's grant has ended.`,
 	flags.Uint64Var(&f.token, "token", 0, "write as the holder with this token (default: the token of the lock that this command runs under)")
 	flags.Uint64Var(&f.version, "if-version", 0, "write only if the value has this version; 0: only if there is no value")
 	flags.BoolVar(&f.untilReleased, "until-released", false, "clear the value when the holder releases or loses the lock")
+	recursive.define(cmd, "with an empty VALUE: also clear the values below PATH")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if recursive.on {
+			if args[1] != "" {
+				return cli.Usagef(`lockstep set: --recursive only clears values: write "" as VALUE`)
+			}
+			return recursive.run(cmd.Context(), conn, out, args[0], *f.format, func(c *subtree.Change) error { return c.Clear(cmd.Context()) })
+		}
 		var options []client.ValueOption
 		if !flags.Changed("token") {
 			f.token = uint64(inheritedToken(cmd.Context(), args[0]))

@@ -1,0 +1,143 @@
+package subtree
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+const (
+	// maxInFlight bounds the concurrent requests.
+	maxInFlight = 32
+	// answerGrace is how long requests in flight may still be answered after an interruption.
+	answerGrace = time.Second
+	// progressInterval is the time between two reports of progress.
+	progressInterval = time.Second
+)
+
+// Outcome says what has become of a grant or a value.
+type Outcome string
+
+// The outcomes, as they are printed.
+const (
+	Untouched Outcome = "untouched" // by a dry run, or by a change that has stopped early
+	Ended     Outcome = "ended"
+	Asked     Outcome = "asked" // the grant is revoked, and is not known to have ended
+	Cleared   Outcome = "cleared"
+	Refused   Outcome = "refused"
+	Unknown   Outcome = "unknown" // the request got no answer
+)
+
+// Item is a grant or a value.
+type Item struct {
+	Path    string            `json:"path"`
+	Grant   *client.GrantInfo `json:"grant,omitempty"`
+	Version client.Version    `json:"version,omitempty"`
+	Outcome Outcome           `json:"outcome"`
+	// Error says why the request has failed.
+	Error string `json:"error,omitempty"`
+
+	forbidden bool
+}
+
+// Change is one change of a subtree. Call Release or Clear once, and then Report.
+type Change struct {
+	Client *client.Client
+	Out    cli.Output
+	// Path is the root of the subtree, or "/" for all paths.
+	Path   string
+	DryRun bool
+	// Timeout bounds the wait for holders, after the last of them was asked.
+	Timeout time.Duration
+
+	// noun names the items in messages.
+	noun  string
+	items []Item
+	// newer counts the grants that were made after the listing.
+	newer int
+}
+
+// scan visits each lock of the subtree that the caller may read.
+func (c *Change) scan(ctx context.Context, visit func(client.LockInfo)) error {
+	var seen atomic.Int64
+	defer repeat(func() { c.Out.Notef("listing %s: %d locks so far", c.Path, seen.Load()) })()
+	for lock, err := range c.Client.ListLocks(ctx, c.Path).All() {
+		if err != nil {
+			return err
+		}
+		visit(lock)
+		seen.Add(1)
+	}
+	return nil
+}
+
+// request changes one item.
+type request func(context.Context, *Item) (Outcome, error)
+
+// apply sends a request for each untouched item. It goes on after a refusal. Any other error stops it.
+func (c *Change) apply(ctx context.Context, send request) error {
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(maxInFlight)
+	answering, abandon := context.WithCancel(context.WithoutCancel(ctx))
+	defer abandon()
+	context.AfterFunc(running, func() { time.AfterFunc(answerGrace, abandon) })
+	var done atomic.Int64
+	defer repeat(func() { c.Out.Notef("%d of %d %s", done.Load(), len(c.items), c.noun) })()
+	for i := 0; i < len(c.items) && running.Err() == nil; i++ {
+		item := &c.items[i]
+		group.Go(func() error {
+			defer done.Add(1)
+			if item.Outcome == Untouched && running.Err() == nil {
+				return c.applyOne(answering, item, send)
+			}
+			return nil
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	return ctx.Err()
+}
+
+func (c *Change) applyOne(ctx context.Context, item *Item, send request) error {
+	outcome, err := send(ctx, item)
+	if err == nil {
+		item.Outcome = outcome
+		return nil
+	}
+	item.Error = cli.Message(err)
+	item.forbidden = errors.Is(err, client.ReasonForbidden)
+	switch {
+	case item.forbidden, errors.Is(err, client.ErrHeld), errors.Is(err, client.ReasonValueChanged):
+		item.Outcome = Refused
+		return nil
+	case errors.Is(err, client.ErrOutcomeUnknown), errors.Is(err, client.ErrSessionExpired):
+		item.Outcome = Unknown
+	}
+	return err
+}
+
+// repeat calls report once in each progressInterval, until stop returns.
+func repeat(report func()) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		for cli.Sleep(ctx, progressInterval) {
+			report()
+		}
+	}()
+	return func() {
+		cancel()
+		<-stopped
+	}
+}
+
+// endSession ignores errors, because the session holds no lock.
+func endSession(s *client.Session) { _ = cli.EndSessionWithin(s, answerGrace) }

@@ -1,0 +1,31 @@
+package subtree
+
+import (
+	"context"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+// Clear clears the values. It leaves those of held locks, and those that were written after the listing. It returns the error
+// that has stopped it early, if any.
+func (c *Change) Clear(ctx context.Context) error {
+	c.noun = "values"
+	err := c.scan(ctx, func(l client.LockInfo) {
+		if l.Value != nil {
+			c.items = append(c.items, Item{Path: l.Path, Version: l.Value.Version, Outcome: Untouched})
+		}
+	})
+	if err != nil || c.DryRun || len(c.items) == 0 {
+		return err
+	}
+	session, err := c.Client.NewSession(ctx, client.WithLabel(cli.Label("set")))
+	if err != nil {
+		return err
+	}
+	defer endSession(session)
+	return c.apply(ctx, func(ctx context.Context, item *Item) (Outcome, error) {
+		_, err := session.SetValue(ctx, item.Path, nil, client.IfVersion(item.Version))
+		return Cleared, err
+	})
+}
