@@ -32,8 +32,12 @@ func TestTwoPhaseCommitExample(t *testing.T) {
 	recorder := breakAtStep(-1)
 	w.newBank(t).succeed(t, recorder, "alice", "bob", "10")
 	var waiting sync.WaitGroup
-	waiting.Go(func() { t.Run("recovery commits", func(t *testing.T) { w.recoverySurvives(t, afterDecision, "90 110") }) })
-	waiting.Go(func() { t.Run("recovery rolls back", func(t *testing.T) { w.recoverySurvives(t, beforeDecision, "100 100") }) })
+	waiting.Go(func() {
+		t.Run("recovery commits", func(t *testing.T) { w.recoverySurvives(t, afterDecision, "90 110") })
+	})
+	waiting.Go(func() {
+		t.Run("recovery rolls back", func(t *testing.T) { w.recoverySurvives(t, beforeDecision, "100 100") })
+	})
 	killAndFreezeAtEachStep(t, recorder.seen(), w.transferSurvives)
 	waiting.Wait()
 	killLeaderAtEachStep(t, w.cluster, recorder.seen(), w.transferSurvives)
