@@ -59,7 +59,9 @@ func (l *Limiter) Allow(ctx context.Context, n int) (bool, error) {
 }
 
 // isRefusal reports whether the permits were not free, or their window was over before the answer arrived.
-func isRefusal(err error) bool { return errors.Is(err, client.ErrHeld) || errors.Is(err, client.ErrLost) }
+func isRefusal(err error) bool {
+	return errors.Is(err, client.ErrHeld) || errors.Is(err, client.ErrLost)
+}
 
 func (l *Limiter) take(ctx context.Context, n int, opts ...client.LockOption) error {
 	if problem := l.check(n); problem != "" {

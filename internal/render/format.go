@@ -171,3 +171,12 @@ func block(node *yaml.Node) {
 		block(child)
 	}
 }
+
+// Item writes one item of a stream, which has no log times: a line of JSON, or a document of YAML.
+func Item(w io.Writer, f Format, v any) error {
+	data, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return encode(w, f, "---\n", data)
+}

@@ -64,7 +64,7 @@ replica.`,
 func watch(
 	ctx context.Context, conn *cli.Connector, out cli.Output, prefix string, format render.Format, options []client.WatchOption,
 ) error {
-	ctx, stop := untilPipeCloses(ctx, out.Stdout)
+	ctx, stop := cli.UntilPipeCloses(ctx, out.Stdout)
 	defer stop()
 	conn.AnyNode = true
 	c, err := conn.Open(ctx)
@@ -72,7 +72,7 @@ func watch(
 		return err
 	}
 	defer c.Close()
-	go reportOutages(ctx, out, hasQuorum(c))
+	go cli.ReportOutages(ctx, out, c)
 	for event, err := range c.Watch(ctx, prefix, options...) {
 		var gap *client.CompactedError
 		switch {

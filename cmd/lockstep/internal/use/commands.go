@@ -11,6 +11,7 @@ func Commands(conn *cli.Connector, out cli.Output) []*cobra.Command {
 	return []*cobra.Command{
 		lockCommand(conn, out),
 		electCommand(conn, out),
+		joinCommand(conn, out),
 		acquireCommand(conn, out),
 		renewCommand(conn, out),
 		releaseCommand(conn, out),

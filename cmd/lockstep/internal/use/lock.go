@@ -64,6 +64,8 @@ type lockFlags struct {
 	began time.Time
 	// value is the value of the lock while CMD runs; nil leaves the value unchanged.
 	value []byte
+	// joins: the lock is the name of a member of a group, and value is its data.
+	joins bool
 	once  onceFlags
 }
 

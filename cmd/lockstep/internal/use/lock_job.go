@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/members"
 	"lockstep/client/once"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/holding"
@@ -36,6 +37,8 @@ type job struct {
 	over    chan struct{}
 	// tick is nil unless the job has started a tick.
 	tick *once.Run
+	// member is nil unless the job has joined a group.
+	member *members.Membership
 	// ended is set when the command has ended.
 	ended atomic.Bool
 
@@ -58,6 +61,9 @@ func (j *job) take(ctx context.Context, locks []client.LockRequest) error {
 	j.numbers, j.acquireErr = permitNumbers(ctx, j.out, j.client, j.all, locks, j.flags, yield)
 	if j.acquireErr != nil {
 		return j.acquireErr
+	}
+	if j.flags.joins {
+		return j.enterGroup(ctx)
 	}
 	if j.flags.value == nil {
 		return nil
@@ -114,6 +120,9 @@ func (j *job) run(ctx context.Context, command holding.Command, requested []clie
 	}
 	if err != nil {
 		return err
+	}
+	if j.member != nil && !j.failed {
+		j.leaveGroup(ctx)
 	}
 	var interrupted error
 	if left := j.flags.minHold - time.Since(began); left > 0 {

@@ -37,14 +37,20 @@ func getCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		SuggestFor: []string{"read", "kv", "cat"},
 		Short:      "Print the value stored with a lock",
 		Long: `Prints the value of the lock at PATH, whether the lock is held or not. The exit code is 1 if
-it has no value. -o json also prints the version, for "lockstep set --if-version".` + cli.StaleHelp,
+it has no value. -o json also prints the version, for "lockstep set --if-version".
+
+With --follow, it also prints each new value until you interrupt it, and an empty line for no
+value. With -o json each line is one object. It waits through outages, and says so on standard
+error. After a long one, it may skip to the present value.` + cli.StaleHelp,
 		Example: `  lockstep get /elections/scheduler
-  lockstep get /config/limit -o json | jq -r .value.version`,
+  lockstep get /config/limit -o json | jq -r .value.version
+  lockstep get /config/limit --follow | while read -r limit; do ./apply "$limit"; done`,
 		Args:              cli.ExactArgs("PATH"),
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	flags := cli.AddReadFlags(conn, cmd)
-	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
+	follow := cmd.Flags().BoolP("follow", "f", false, "keep running, and print each new value")
+	get := conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
 		lock, read, err := query.Lock(ctx, c, args[0], flags.Options()...)
 		if err != nil {
 			return err
@@ -63,6 +69,12 @@ it has no value. -o json also prints the version, for "lockstep set --if-version
 		}
 		return err
 	})
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *follow {
+			return followValue(cmd.Context(), conn, out, args[0], flags)
+		}
+		return get(cmd, args)
+	}
 	return cmd
 }
 

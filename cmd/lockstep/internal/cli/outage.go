@@ -1,4 +1,4 @@
-package look
+package cli
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/cmd/lockstep/internal/cli"
 )
 
 // outageCheckInterval is how often a watch checks that the service has a leader. An election takes less than two intervals.
@@ -14,9 +13,9 @@ const outageCheckInterval = 2 * time.Second
 
 // reportOutages prints a message when the service loses its leader, and when it recovers, until ctx ends. Otherwise an outage
 // would look like an idle cluster.
-func reportOutages(ctx context.Context, out cli.Output, serves func(context.Context) bool) {
+func reportOutages(ctx context.Context, out Output, serves func(context.Context) bool) {
 	missed := 0
-	for cli.Sleep(ctx, outageCheckInterval) {
+	for Sleep(ctx, outageCheckInterval) {
 		asking, cancel := context.WithTimeout(ctx, outageCheckInterval)
 		healthy := serves(asking)
 		cancel()
@@ -44,4 +43,9 @@ func hasQuorum(c *client.Client) func(context.Context) bool {
 		status, err := admin.New(c).Status(ctx, "")
 		return err == nil && status.Quorum
 	}
+}
+
+// ReportOutages says on standard error when the client's service loses its leader, and when it recovers. It returns when ctx ends.
+func ReportOutages(ctx context.Context, out Output, c *client.Client) {
+	reportOutages(ctx, out, hasQuorum(c))
 }

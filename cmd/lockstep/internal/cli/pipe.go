@@ -1,4 +1,4 @@
-package look
+package cli
 
 import (
 	"context"
@@ -8,18 +8,16 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
-
-	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// untilPipeCloses returns a context that ends when the reader of a pipe has gone, as after "| head -1". A program that
+// UntilPipeCloses returns a context that ends when the reader of a pipe has gone, as after "| head -1". A program that
 // writes rarely would notice it only at its next write.
-func untilPipeCloses(parent context.Context, w io.Writer) (context.Context, context.CancelFunc) {
+func UntilPipeCloses(parent context.Context, w io.Writer) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	if f, is := w.(*os.File); is {
 		go func() {
 			if awaitHangup(int32(f.Fd())) {
-				cancel(cli.SignalError{Signal: syscall.SIGPIPE})
+				cancel(SignalError{Signal: syscall.SIGPIPE})
 			}
 		}()
 	}

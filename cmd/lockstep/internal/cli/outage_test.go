@@ -1,4 +1,4 @@
-package look
+package cli
 
 import (
 	"context"
@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
-
-	"lockstep/cmd/lockstep/internal/cli"
 )
 
 func TestWatchReportsOutageAndRecovery(t *testing.T) {
@@ -18,7 +16,7 @@ func TestWatchReportsOutageAndRecovery(t *testing.T) {
 		began := time.Now()
 		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 		defer stop()
-		reportOutages(ctx, cli.Output{Stderr: &said}, func(context.Context) bool {
+		reportOutages(ctx, Output{Stderr: &said}, func(context.Context) bool {
 			passed := time.Since(began)
 			election, outage := passed > 9*time.Second && passed < 11*time.Second, passed > 20*time.Second && passed < 40*time.Second
 			return !election && !outage

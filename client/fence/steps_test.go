@@ -1,0 +1,43 @@
+package fence_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"lockstep/client"
+	"lockstep/client/clienttest"
+	"lockstep/client/fence"
+)
+
+// Two processes read a counter and write it back. The lock lets both succeed, and the fence stops one that was frozen.
+func TestCriticalSectionAtEachStep(t *testing.T) {
+	clienttest.EachStep(t, func(t *testing.T, r *clienttest.Trial) {
+		guard, counter, writes := fence.New(new(fence.Memory)), 0, 0
+		increment := func(ctx context.Context, c *client.Client, work func() bool) error {
+			return c.Do(ctx, "/counter", func(_ context.Context, g *client.Grant) error { // a paused process misses the end of that context
+				var read int
+				err := guard.Do(ctx, g.Path(), g.Token(), g.Floor(), func(context.Context) error {
+					read = counter
+					return nil
+				})
+				if err != nil || !work() {
+					return err
+				}
+				return guard.Do(ctx, g.Path(), g.Token(), g.Floor(), func(context.Context) error {
+					counter, writes = read+1, writes+1
+					return nil
+				})
+			})
+		}
+		r.Run(func(ctx context.Context) { _ = increment(ctx, r.Holder, r.Work) }, func(ctx context.Context) {
+			_ = increment(ctx, r.Other, func() bool { return true })
+		})
+		assert.Positive(t, writes)
+		assert.Equal(t, writes, counter, "an update is lost")
+		if r.Survives() {
+			assert.Equal(t, 2, writes)
+		}
+	})
+}

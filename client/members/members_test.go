@@ -1,0 +1,170 @@
+package members_test
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/clienttest"
+	"lockstep/client/members"
+	"lockstep/nodes"
+	"lockstep/nodes/nodestest"
+)
+
+const group = "/workers"
+
+func describe(all []members.Member) string {
+	var words []string
+	for _, m := range all {
+		words = append(words, m.Name+"="+string(m.Data))
+	}
+	return strings.Join(words, " ")
+}
+
+// A process joins, works and leaves. After the fault, its successor joins under the same name.
+func TestANameHasOneProcessAtEachStep(t *testing.T) {
+	clienttest.EachStep(t, func(t *testing.T, r *clienttest.Trial) {
+		var old atomic.Pointer[members.Membership]
+		r.Run(func(ctx context.Context) {
+			me, err := members.Join(ctx, r.Holder, group, "a", []byte("old"))
+			if err == nil {
+				old.Store(me)
+				r.Work()
+				err = me.Leave(ctx)
+			}
+			if r.Survives() && !errors.Is(err, members.ErrNameInUse) {
+				assert.NoError(t, err)
+			}
+		}, func(ctx context.Context) {
+			_, err := members.Join(ctx, r.Other, group, "a", []byte("new"))
+			require.NoError(t, err)
+			if me := old.Load(); me != nil {
+				assert.Error(t, me.Context().Err(), "the old process does not know that it is out")
+			}
+		})
+		all, err := members.List(t.Context(), r.Other, group)
+		require.NoError(t, err)
+		assert.Equal(t, "a=new", describe(all))
+	})
+}
+
+func TestFreezeHoldsUpJoinsAndLeavesButNoDeath(t *testing.T) {
+	for _, scheme := range []client.Deadlocks{client.DeadlocksDetect, client.DeadlocksWaitDie, client.DeadlocksWoundWait} {
+		synctest.Test(t, func(t *testing.T) {
+			cluster, ctx := clienttest.Start(t, nodestest.Config{}), t.Context()
+			c, _ := cluster.Connect(t)
+			dying, _ := cluster.Connect(t)
+			require.NoError(t, admin.New(c).SetRules(ctx, group, admin.RuleDeadlocks(scheme)))
+			join := func(c *client.Client, name string) *members.Membership {
+				me, err := members.Join(ctx, c, group, name, []byte("x"))
+				assert.NoError(t, err)
+				return me
+			}
+			expect := func(want string) {
+				cluster.Sleep(30 * time.Second)
+				all, err := members.List(ctx, c, group)
+				assert.NoError(t, err)
+				assert.Equal(t, want, describe(all), scheme)
+			}
+			a := join(c, "a")
+			join(dying, "b")
+			require.NoError(t, members.Freeze(ctx, c, group, func(_ context.Context, _ *client.Grant, all []members.Member) error {
+				assert.Equal(t, "a=x b=x", describe(all))
+				go join(c, "c")
+				go func() { assert.NoError(t, a.Leave(ctx)) }()
+				assert.NoError(t, dying.Close())
+				expect("a=x")
+				return nil
+			}))
+			expect("c=x")
+		})
+	}
+}
+
+func TestViewsGoOnAfterLostHistory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := clienttest.Start(t, nodestest.Config{Tune: func(c *nodes.Config) { c.Watches.Events = 16 }})
+		c, _ := cluster.Connect(t)
+		watcher, host := cluster.Connect(t)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		next, stop := iter.Pull2(members.Watch(ctx, watcher, group))
+		defer stop()
+		var last client.Position
+		expect := func(want string) {
+			view, err, _ := next()
+			require.NoError(t, err)
+			require.Equal(t, want, describe(view.Members))
+			require.Positive(t, view.Position.Compare(last))
+			last = view.Position
+		}
+		_, err := cluster.Session(t).SetValue(ctx, group+"/note", []byte("no member"))
+		require.NoError(t, err)
+		expect("")
+		me, err := members.Join(ctx, c, group, "a", []byte("x"))
+		require.NoError(t, err)
+		expect("a=x")
+		for _, node := range cluster.Names() {
+			cluster.Net().Partition(host, node)
+			cluster.Net().ResetConnections(host, node)
+		}
+		for i := range 10 {
+			require.NoError(t, me.Leave(ctx))
+			me, err = members.Join(ctx, c, group, "b", []byte(strconv.Itoa(i)))
+			require.NoError(t, err)
+		}
+		cluster.Net().HealAll()
+		expect("b=9")
+		require.NoError(t, me.Leave(ctx))
+		expect("")
+	})
+}
+
+func TestAMemberThatHasStoppedDoesNotStayListed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := clienttest.Start(t, nodestest.Config{})
+		c, host := cluster.Connect(t)
+		me, err := members.Join(t.Context(), c, group, "a", []byte("x"))
+		require.NoError(t, err)
+		cluster.Net().Pause(host)
+		<-me.Context().Done()
+		cluster.Net().Resume(host)
+		cluster.Sleep(20 * time.Second)
+		require.Equal(t, client.StateAlive, me.Grant().Session().State())
+		all, err := members.List(t.Context(), c, group)
+		require.NoError(t, err)
+		assert.Empty(t, all)
+	})
+}
+
+func TestRefusals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := clienttest.Start(t, nodestest.Config{}).Connect(t)
+		for _, call := range []struct {
+			name, data string
+			want       error
+		}{
+			{"", "x", client.ErrInvalid},
+			{"a/b", "x", client.ErrInvalid},
+			{".gate", "x", client.ErrInvalid},
+			{"a", "", client.ErrInvalid},
+			{"a", strings.Repeat("x", client.MaxValue+1), client.ErrInvalid},
+			{"a", "x", nil},
+			{"a", "y", members.ErrNameInUse},
+		} {
+			_, err := members.Join(t.Context(), c, group, call.name, []byte(call.data))
+			assert.ErrorIs(t, err, call.want, call.name)
+		}
+	})
+}

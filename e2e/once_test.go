@@ -1,0 +1,127 @@
+//go:build linux
+
+package e2e
+
+import (
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
+)
+
+// exits runs lockstep, and compares its exit code and its output.
+func exits(t *testing.T, c *harness.Cluster, code int, output string, args ...string) {
+	t.Helper()
+	got, out := c.Run(t, args...)
+	assert.Equal(t, code, got, "%v: %s", args, out)
+	assert.Regexp(t, output, out, args)
+}
+
+// dailyFromNow returns a schedule whose nearest tick is this minute, and that tick.
+func dailyFromNow() (expression, tick string) {
+	now := time.Now().UTC().Truncate(time.Minute)
+	return now.Format("4 15 * * *"), now.Format(time.RFC3339)
+}
+
+func TestOnceRefuses(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	for flags, message := range map[string]string{
+		"--once=":                                        "invalid tick",
+		"--retry":                                        "needs --once",
+		"--once=1,--once-per=@daily":                     "choose one",
+		"--once=1,--time-zone=UTC":                       "needs --once-per",
+		"--once=1,--shared":                              "must be exclusive",
+		"--once=1,--permits=1/2":                         "must be exclusive",
+		"--once=1,--reentrant":                           "lock of its own",
+		"--once-per=0 0 30 2 *,--time-zone=UTC":          "never fires",
+		"--once-per=0 2 * * *,--time-zone=Europe/Berlin": "ambiguous",
+	} {
+		exits(t, c, 64, message, slices.Concat([]string{"lock", "/job"}, strings.Split(flags, ","), []string{"--", "true"})...)
+	}
+	exits(t, c, 64, "add --time-zone", "lock", "/outer", "--",
+		"env", "TZ=Europe/London", harness.Binary(t, "lockstep"), "lock", "/job", "--once-per", "@daily", "--", "true")
+
+	exits(t, c, 127, "not found", "lock", "/job", "--once", "1", "--", "no-such-program")
+	exits(t, c, 1, "^$", "lock", "/job", "--once", "1", "--", "false")
+	exits(t, c, 65, "has run and failed", "lock", "/job", "--once", "1", "--skip", "--", "true")
+	exits(t, c, 0, "^1$", "lock", "/job", "shared:/a", "--once", "1", "--retry", "--", "printenv", "LOCKSTEP_TICK")
+
+	_, err := c.Client(t).Acquire(t.Context(), "/job") // an overrun
+	require.NoError(t, err)
+	exits(t, c, 0, "", "lock", "/job", "--once", "1", "--retry", "--", "false")
+	exits(t, c, 75, "has not run", "lock", "/job", "--once-per", "*/2 * * * * *", "--time-zone", "UTC", "--", "true")
+
+	exits(t, c, 0, "", "set", "/config", "100")
+	exits(t, c, 65, "not a record of ticks", "lock", "/config", "--once", "1", "--", "true")
+	exits(t, c, 0, "^100$", "get", "/config")
+}
+
+func TestOnceAndJoinOutliveTheirHosts(t *testing.T) {
+	testenv.Slow(t, "waits for sessions to expire")
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	work := []string{"--ttl", "5s", "--", "sh", "-c", "echo working; exec sleep 600"}
+	hosts := map[string][]*harness.Process{}
+	for name, signal := range map[string]syscall.Signal{"killed": syscall.SIGKILL, "frozen": syscall.SIGSTOP, "ended": syscall.SIGTERM} {
+		for _, args := range [][]string{{"lock", "/" + name, "--once", "1"}, {"join", "/workers", name}} {
+			p := c.CLI(t, append(args, work...)...)
+			p.Line(t, "working")
+			p.Signal(t, signal)
+			hosts[name] = append(hosts[name], p)
+		}
+	}
+	// The guard kills the command of a frozen lockstep, and wakes it. It may then still record the failure.
+	for name, report := range map[string]string{"killed": "never finished", "frozen": "never finished|failed", "ended": "failed"} {
+		exits(t, c, 65, report, "lock", "/"+name, "--once", "1", "--", "true")
+		exits(t, c, 0, "again", "lock", "/"+name, "--once", "1", "--retry", "--", "echo", "again")
+		exits(t, c, 0, "successor", "join", "/workers", name, "--as", "successor", "--", harness.Binary(t, "lockstep"), "get", "/workers/"+name)
+	}
+	for _, p := range hosts["frozen"] {
+		assert.Equal(t, 76, p.Wait(t), p.Output())
+	}
+	exits(t, c, 0, "done 1 ", "get", "/frozen")
+}
+
+func TestOnceAndFollowOutliveAnOutage(t *testing.T) {
+	testenv.Slow(t, "waits until an outage is reported")
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	follower := c.CLI(t, "get", "/job", "--follow", "-o", "json")
+	assert.Equal(t, "null}", follower.Line(t, `{"path":"/job","value":`))
+	c.Nodes[0].Kill(t)
+	expression, tick := dailyFromNow()
+	args := []string{"lock", "/job", "--once-per", expression, "--time-zone", "UTC", "--timeout", "2s", "--", "echo", "working"}
+	one, other := c.CLI(t, args...), c.CLI(t, args...)
+	harness.Eventually(t, "two reports", func() bool { return strings.Count(one.Output()+other.Output(), "again until") == 2 })
+	follower.Line(t, "lockstep: the service has no leader")
+	c.Nodes[0].Start(t)
+	assert.Zero(t, one.Wait(t), one.Output())
+	assert.Zero(t, other.Wait(t), other.Output())
+	assert.Equal(t, 1, strings.Count(one.Output()+other.Output(), "working"))
+	follower.Line(t, `{"path":"/job","value":{"text":"lockstep ticks 1\ndone `+tick)
+}
+
+func TestJoinWaitsForTheGateAndRefusesANameInUse(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	exits(t, c, 64, "invalid name", "join", "/workers", "a/b", "--", "true")
+	gate, err := c.Client(t).Acquire(t.Context(), "/workers/.gate")
+	require.NoError(t, err)
+	p := c.CLI(t, "join", "/workers", "a", "--as", "first", "--", "sh", "-c", "echo working; exec sleep 600")
+	p.Line(t, "lockstep: waiting to join")
+	exits(t, c, 1, "no value", "get", "/workers/a")
+	require.NoError(t, gate.Release(t.Context()))
+	p.Line(t, "working")
+	for _, wait := range []string{"0s", "100ms"} {
+		exits(t, c, 75, "another process has this name", "join", "/workers", "a", "--wait", wait, "--", "true")
+	}
+	exits(t, c, 0, "^first$", "get", "/workers/a")
+}

@@ -1,0 +1,136 @@
+//go:build linux
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/ratelimit"
+	"lockstep/docs/snippet"
+	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
+)
+
+const usesPage = "docs/recipes.md"
+
+// blocksOfUse returns the code blocks in a language below a heading of docs/recipes.md.
+func blocksOfUse(t *testing.T, heading, language string) (blocks []string) {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join("..", usesPage))
+	require.NoError(t, err)
+	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, m := range codeBlock.FindAllStringSubmatch(section, -1) {
+		if strings.HasPrefix(m[0], "```"+language+"\n") {
+			blocks = append(blocks, m[1])
+		}
+	}
+	require.NotEmpty(t, blocks, "%s has no %s", heading, language)
+	return blocks
+}
+
+func TestRecipesInGo(t *testing.T) {
+	testenv.Slow(t, "follows a whole page of the documentation")
+	uses := []struct {
+		heading, prints string
+		endless         bool
+	}{
+		{"Scheduled jobs", "sending the invoices of 2", false},
+		{"Rate limiting", "sending one mail", false},
+		{"Membership", "members: 1", true},
+		{"Configuration", "workers: 1", false},
+		{"Leader election", "leading", true},
+		{"Critical sections", "writing the order", false},
+	}
+	var blocks []snippet.Snippet
+	for i, use := range uses {
+		blocks = append(blocks, snippet.Snippet{Page: usesPage, Line: i + 1, Code: blocksOfUse(t, use.heading, "go")[0]})
+	}
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	for i, command := range buildExamples(t, blocks) {
+		command.Env = []string{client.EnvData + "=" + c.Data}
+		p := harness.Start(t, command)
+		p.Line(t, uses[i].prints)
+		if uses[i].endless {
+			p.Signal(t, syscall.SIGINT)
+		}
+		assert.Zero(t, p.Wait(t), p.Output())
+	}
+}
+
+func TestRecipesInTheShell(t *testing.T) {
+	testenv.Slow(t, "follows a whole page of the documentation")
+	t.Parallel()
+	testenv.Program(t, "openssl")
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	p := newPlace(t, c)
+	for _, name := range []string{"worker", "rebalance", "scheduler"} {
+		p.program(t, name, note)
+	}
+	for _, heading := range []string{"Scheduled jobs", "Scheduled jobs", "Membership", "Leader election"} {
+		runCommands(t, p, blocksOfUse(t, heading, "sh")[0])
+	}
+	assert.Equal(t, []string{"report", "manage.py migrate", "worker", "rebalance", "scheduler"}, p.log(t))
+
+	blocks, env := blocksOfUse(t, "Configuration", "sh"), []string{"PATH=" + p.dir + ":" + os.Getenv("PATH")}
+	follower := p.start(t, env, "/bin/sh", "-c", blocks[0])
+	for _, value := range []string{"1", "2"} {
+		exits(t, c, 0, "", "set", "/config/workers", value)
+		follower.Line(t, value)
+	}
+
+	// The first writer finishes. The others are killed before one line each.
+	lines := slices.Collect(strings.Lines(blocks[1]))
+	for n := len(lines); n > 0; n-- {
+		p.program(t, "eu.json", strconv.Itoa(n))
+		p.program(t, "us.json", strconv.Itoa(n))
+		p.start(t, env, "/bin/sh", "-c", strings.Join(lines[:n], "")+"kill -9 $$").Wait(t)
+		_, pointer := c.Run(t, "get", "/config/routes")
+		for _, part := range []string{"/eu", "/us"} {
+			exits(t, c, 0, fmt.Sprintf("^%d$", len(lines)), "get", pointer+part)
+		}
+	}
+}
+
+func TestCurlAndGoShareARate(t *testing.T) {
+	t.Parallel()
+	testenv.Program(t, "curl")
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	call := strings.Replace(blocksOfUse(t, "Rate limiting", "sh")[0], "http://127.0.0.1:7410",
+		"--cacert ca.pem --cert client.pem --key client-key.pem https://"+c.Nodes[0].Address, 1)
+	curl := func(call string) string {
+		return clientScript(t, filepath.Join(c.Data, "client"), strings.TrimSpace(call)+" || true")
+	}
+	require.NoError(t, ratelimit.New(c.Client(t), "/rates/mail", 100, time.Minute).Wait(t.Context(), 99))
+	assert.Contains(t, curl(strings.NewReplacer("60000", "1000", "60100", "1100").Replace(call)), "error: 400")
+	assert.Contains(t, curl(call), `"token"`)
+	assert.Contains(t, curl(call), "error: 409")
+}
+
+func TestATickInTheJobsTransactionCountsOnce(t *testing.T) {
+	testenv.Slow(t, "starts PostgreSQL")
+	t.Parallel()
+	db, c := startPostgreSQL(t), harness.StartCluster(t, harness.Options{Nodes: 1})
+	_, err := db.Exec("CREATE TABLE ticks (id text PRIMARY KEY); CREATE TABLE accounts AS SELECT 10 AS balance")
+	require.NoError(t, err)
+	file := filepath.Join(t.TempDir(), "fees.sql")
+	require.NoError(t, os.WriteFile(file, []byte(blocksOfUse(t, "Scheduled jobs", "sql")[0]), 0o600))
+	run := func(then string) []string {
+		return append([]string{"lock", "/fees", "--once", "1", "--retry", "--", "sh", "-c", `"$@" -v tick="$LOCKSTEP_TICK" -f "$0"` + then, file},
+			db.shell...)
+	}
+	exits(t, c, 128+int(syscall.SIGKILL), "UPDATE 1", run("; kill -9 $$")...)
+	exits(t, c, 0, "UPDATE 0", run("")...)
+}
