@@ -74,6 +74,7 @@ func TestClients(t *testing.T) {
 			t.Run(l.name+" credentials", func(t *testing.T) { l.provesWhoItIs(t, c) })
 			t.Run(l.name+" interrupt", func(t *testing.T) { l.withdrawsAtCtrlC(t, c) })
 		}
+		t.Run("recipes", func(t *testing.T) { clientsShareRecordsAndRates(t, c, all) })
 		t.Run("cut off", func(t *testing.T) { clientsTellOfALossInTime(t, c, all) })
 	})
 }

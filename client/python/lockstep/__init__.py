@@ -8,18 +8,21 @@
 
 from ._client import Client
 from ._config import Config
-from ._errors import Closed, ConfigError, Deadlock, Denied, Error, Exhausted, LockLost, NotAcquired, Refused, Unavailable, ValueChanged
+from ._errors import (
+    Closed, ConfigError, Deadlock, Denied, Error, Exhausted, LockLost, NotAcquired, Refused, TickRefused, Unavailable, ValueChanged,
+)
 from ._grant import Grant, Lost
 from ._holding import Fence
 from ._lease import Lease
 from ._lock import Lock, current_grant
+from ._rate import RateLimiter
 from ._reads import Leader, LockState, Party, Value
 from ._watch import Event, Watch
 
 __all__ = [
     "Client", "Closed", "Config", "ConfigError", "Deadlock", "Denied", "Error", "Event", "Exhausted", "Fence", "Grant", "Leader", "Lease",
-    "Lock", "LockLost", "LockState", "Lost", "NotAcquired", "Party", "Refused", "Unavailable", "Value", "ValueChanged", "Watch",
-    "client", "current_grant", "lock",
+    "Lock", "LockLost", "LockState", "Lost", "NotAcquired", "Party", "RateLimiter", "Refused", "TickRefused", "Unavailable", "Value",
+    "ValueChanged", "Watch", "client", "current_grant", "lock",
 ]
 
 client = Client()

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Any, TypeVar, Union
 
-from . import _native, _reads
+from . import _native, _once, _reads
 from ._acquire import SessionClaim
 from ._call import Call
 from ._claim import Claim
@@ -20,6 +20,7 @@ from ._grant import Grant
 from ._lease import Adoption, Lease, LeaseRequest
 from ._lock import Lock
 from ._owners import Claims, current_actor
+from ._rate import RateLimiter
 from ._reads import Leader, LockState, Value
 from ._terms import DAY, Seconds, Terms, check_callback, check_flags, check_mode, check_paths, check_value, check_wait, seconds
 from ._watch import Event, Watch
@@ -147,6 +148,28 @@ class Client:
         lock = self.lock(path, value=name, ttl=ttl, margin=margin, on_lost=on_lost)
         lock._terms = lock._terms._replace(campaign=True, hold=None)
         return lock
+
+    def once(
+        self, path: str, tick: str, job: Callable[[Grant], object], *,
+        retry: bool = False, wait: Seconds | None = None, ttl: Seconds | None = None, hold: Seconds | None = None,
+    ) -> bool:
+        """Calls `job(grant)` under the lock and returns True, or returns False if the tick is done already.
+
+        The lock's value records the last 32 ticks. A tick has 1 to 80 printable ASCII characters, and no space. If it has failed or was
+        never finished, this raises TickRefused, or runs it again with `retry`. The other options are those of `lock`.
+        """
+        return _once.run(self, self.lock(path, wait=wait, ttl=ttl, hold=hold), tick, job, retry)
+
+    async def once_async(
+        self, path: str, tick: str, job: Callable[[Grant], Awaitable[object]], *,
+        retry: bool = False, wait: Seconds | None = None, ttl: Seconds | None = None, hold: Seconds | None = None,
+    ) -> bool:
+        """Is `once` for asyncio. A loss of the lock cancels the job."""
+        return await _once.run_async(self, self.lock(path, wait=wait, ttl=ttl, hold=hold), tick, job, retry)
+
+    def rate_limiter(self, path: str, limit: int, window: Seconds) -> RateLimiter:
+        """Returns a limiter that gives all processes together at most `limit` permits in any `window`, of 0.1 seconds to a week."""
+        return RateLimiter(self, path, limit, window)
 
     def leader(self, path: str) -> Leader | None:
         """Returns who leads an election now."""

@@ -25,6 +25,10 @@ class LockLost(Error):
     """The program must not rely on the lock any longer."""
 
 
+class TickRefused(Error):
+    """The record of `once` forbids the run. The reason is "unfinished", "failed", "too_old" or "no_record"."""
+
+
 class Refused(Error):
     """The service has refused the request."""
 

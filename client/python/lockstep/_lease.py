@@ -42,8 +42,9 @@ async def _release(core: Core, secret: str) -> bool:
 class LeaseRequest(Claim):
     """Takes a lease, and releases it unless the caller takes it over by setting `kept`."""
 
-    def __init__(self, core: Core, terms: Terms) -> None:
+    def __init__(self, core: Core, terms: Terms, locks: list[Json] | None = None) -> None:
         super().__init__(core, terms)
+        self._locks = locks or [{"path": path, **terms.mode} for path in terms.paths]
         self.secret, self.kept = os.urandom(16).hex(), False
         self.holding.validity = lambda: math.inf
         self._heard_at = -math.inf
@@ -53,7 +54,7 @@ class LeaseRequest(Claim):
 
     async def obtain(self) -> None:
         terms, tries = self.terms, 0
-        first, *others = ({"path": path, **terms.mode} for path in terms.paths)
+        first, *others = self._locks
         request = {**first, "and": others, "label": self.core.label, "ttlMs": round((terms.ttl or 0) * 1000)}
         while not self.given_up:
             left = min(self.began + terms.wait - now(), 2e6)

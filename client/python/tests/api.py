@@ -63,6 +63,45 @@ class Locks(unittest.IsolatedAsyncioTestCase):
         )
         self.assertEqual((ran.returncode, ran.stderr.decode()), (status, ""))
 
+    async def test_once(self) -> None:
+        ran = await asyncio.gather(*(client.once_async(self.path, "a", lambda _: asyncio.sleep(0.02)) for _ in range(4)))
+        self.assertEqual(sum(ran), 1)
+
+        async def fail(_: lockstep.Grant) -> None:
+            raise KeyError
+
+        self.assertRaises(TypeError, client.once, self.path, "b", fail)
+        self.assertRaises(TypeError, client.once, self.path, "b", lambda: None)
+        self.assertRaises(ValueError, client.once, self.path, "a b", id)
+        with self.assertRaises(KeyError):
+            await client.once_async(self.path, "b", fail)
+        with self.assertRaisesRegex(lockstep.TickRefused, "has run and failed"):
+            await client.once_async(self.path, "b", fail)
+
+    def test_once_after_a_loss(self) -> None:
+        def overtaken(_: lockstep.Grant) -> None:
+            command("release", self.path, "--force", "--now")
+            command("lock", self.path, "--once", "b", "--", "true")
+
+        self.program("lockstep.client.once(path, 'a', lambda _: os.kill(os.getpid(), 9), ttl=3)", -signal.SIGKILL)
+        self.assertRaisesRegex(lockstep.TickRefused, "never finished", client.once, self.path, "a", id)
+        self.assertRaises(LockLost, client.once, self.path, "a", overtaken, retry=True)
+        self.assertFalse(client.once(self.path, "b", id))
+
+    async def test_rate(self) -> None:
+        limiter, began = client.rate_limiter(self.path, 2, 0.5), time.monotonic()
+        await asyncio.gather(limiter.wait_async(), limiter.wait_async(2), asyncio.to_thread(limiter.wait, 2))
+        self.assertGreater(time.monotonic() - began, 0.95)
+        self.assertRaises(ValueError, limiter.allow, 3)
+
+        hourly = client.rate_limiter(self.path + "-hourly", 1, 3600)
+        self.assertEqual([await hourly.allow_async(), await hourly.allow_async()], [True, False])
+        with self.assertRaises(NotAcquired):
+            await hourly.wait_async(wait=0.05)
+        with self.assertRaises(asyncio.TimeoutError):
+            await asyncio.wait_for(hourly.wait_async(), 0.2)
+        eventually(lambda: not client.explain(self.path + "-hourly").waiters)
+
     def test_exclusive(self) -> None:
         with lock(self.path) as first:
             for wait, reason in (0, "held"), (0.05, "timed_out"):

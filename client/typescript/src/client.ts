@@ -7,9 +7,12 @@ import { Channel, channels, withStack } from "./channel.js";
 import { find } from "./config.js";
 import { ClosedError, NotAcquiredError } from "./errors.js";
 import { grants, Hold, newGrant } from "./grant.js";
+import { checkTick, runTick } from "./once.js";
 import * as check from "./options.js";
 import type { Granted, Requests, Terms } from "./protocol.js";
+import { newRateLimiter } from "./rate.js";
 import type { ClientOptions, Config, Grant, Leader, Lease, LockEvent, LockOptions, LockState, Logger, Value, Work } from "./types.js";
+import type { OnceOptions, Rate, RateLimiter } from "./types.js";
 
 type Paths = string | readonly string[];
 type TryOptions = Omit<LockOptions, "waitMs">;
@@ -18,7 +21,7 @@ type WatchOptions = { recursive?: boolean; signal?: AbortSignal };
 type AdoptOptions = Pick<LockOptions, "marginMs">;
 
 const { waitMs, ...TRY } = check.LOCK;
-const { ttlMs, marginMs, signal } = check.LOCK;
+const { ttlMs, holdMs, marginMs, signal } = check.LOCK;
 
 const debug = debuglog("lockstep");
 const DEFAULT_LOGGER: Logger = {
@@ -85,6 +88,27 @@ export class Client implements AsyncDisposable {
     if (!name || typeof name !== "string") throw new TypeError("a candidate needs a name, such as its address");
     const terms = check.termsOf(path, { ...options, value: name }, { ttlMs: this.#options.ttlMs });
     return await run(await this.#acquire({ ...terms, campaign: true }, options), work);
+  }
+
+  /**
+   * Runs the job under the lock and returns true, or returns false if the tick is done already. The lock's value records the last 32
+   * ticks. A tick has 1 to 80 printable ASCII characters, and no space. If it has failed or was never finished, this rejects with a
+   * TickRefusedError, or runs it again with `retry`.
+   */
+  once(path: string, tick: string, job: Work<unknown>): Promise<boolean>;
+  once(path: string, tick: string, options: OnceOptions, job: Work<unknown>): Promise<boolean>;
+  async once(path: string, tick: string, ...args: unknown[]): Promise<boolean> {
+    const known = { retry: check.flag, waitMs, ttlMs, holdMs, marginMs, signal };
+    const [{ retry = false, ...options }, job] = check.optionsAndWork<OnceOptions, Work<unknown>>(args, known);
+    check.text(path, "a path");
+    checkTick(tick);
+    if (!job) throw new TypeError("once needs a callback, the job");
+    return await this.lock(path, options, async (grant) => runTick(grant, await this.getValue(path), tick, retry, job));
+  }
+
+  /** Returns a limiter that gives all processes together at most `limit` permits in any window. It sends nothing yet. */
+  rateLimiter(path: string, rate: Rate): RateLimiter {
+    return newRateLimiter(path, rate, (terms, signal) => this.#lease(terms, signal));
   }
 
   /** Returns who leads an election now. */
@@ -158,8 +182,12 @@ export class Client implements AsyncDisposable {
   async acquireLease(paths: Paths, options: { ttlMs: number; waitMs?: number; signal?: AbortSignal }): Promise<Lease> {
     const leaseTTL = check.ms(1000, 30 * check.DAY_MS);
     leaseTTL(check.checkOptions(options, { ttlMs: leaseTTL, waitMs, signal }).ttlMs, "ttlMs");
-    const [terms, channel] = [check.termsOf(paths, { ...options, waitMs: options.waitMs ?? 0 }, {}), this.#running()];
-    return await request(channel, "acquireLease", [terms], options.signal, (lease, id) => {
+    return await this.#lease(check.termsOf(paths, { ...options, waitMs: options.waitMs ?? 0 }, {}), options.signal);
+  }
+
+  async #lease(terms: Terms, signal?: AbortSignal): Promise<Lease> {
+    const channel = this.#running();
+    return await request(channel, "acquireLease", [terms], signal, (lease, id) => {
       channel.call("keepLease", id).catch(() => {});
       return Object.defineProperty(lease, "secret", { enumerable: false });
     });

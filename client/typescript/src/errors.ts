@@ -22,6 +22,9 @@ export class ClosedError extends LockstepError {}
 /** The program must not rely on the lock any longer. */
 export class LockLostError extends LockstepError {}
 
+/** The record of `once` forbids the run. The reason is "unfinished", "failed", "too_old" or "no_record". */
+export class TickRefusedError extends LockstepError {}
+
 /** The service has refused the request. */
 export class RefusedError extends LockstepError {}
 

@@ -17,6 +17,8 @@ export interface Settings {
 export interface Terms {
   paths: string[];
   mode: { mode: string; permits?: number; of?: number };
+  /** For a lease: counting locks, in place of exclusive ones at `paths`. */
+  locks?: { path: string; permits: number; of: number }[];
   waitMs: number;
   ttlMs?: number;
   holdMs?: number;

@@ -159,3 +159,23 @@ export interface LockEvent {
   readonly value: Value;
   readonly reason: string;
 }
+
+export interface OnceOptions extends Pick<LockOptions, "waitMs" | "ttlMs" | "holdMs" | "marginMs" | "signal"> {
+  /** Also run a tick that has failed or was never finished. The job must then be safe to repeat. */
+  retry?: boolean;
+}
+
+export interface Rate {
+  /** How many permits any window may have: from 1 to 100,000,000. */
+  limit: number;
+  /** From 100 to a week. */
+  windowMs: number;
+}
+
+/** Its methods reject with a RefusedError with the reason "permits" if others use the path with another rate. */
+export interface RateLimiter {
+  /** Waits in the lock's queue for permits, by default one, and takes a connection meanwhile. */
+  wait(permits?: number, options?: Pick<LockOptions, "waitMs" | "signal">): Promise<void>;
+  /** Takes the permits if they are free and nobody waits, and returns whether it has. */
+  allow(permits?: number): Promise<boolean>;
+}

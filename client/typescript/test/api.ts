@@ -369,3 +369,33 @@ test("the last good addresses outlive the DNS", async (t) => {
     assert.deepEqual(found, good);
   }
 });
+
+test("once", async () => {
+  const path = "/typescript/once";
+  let runs = 0;
+  const ran = await Promise.all([1, 2, 3, 4].map(() => client.once(path, "a", () => sleep(20, runs++))));
+  assert.deepEqual([runs, ran.filter(Boolean).length], [1, 1]);
+  await assert.rejects(client.once(path, "a b", () => {}), RangeError);
+
+  program(`await client.once("${path}", "b", { ttlMs: 3000 }, () => process.kill(process.pid, "SIGKILL"))`, "SIGKILL");
+  await assert.rejects(client.once(path, "b", () => {}), { name: "TickRefusedError", reason: "unfinished" });
+  const overtaken = () => {
+    command("release", path, "--force", "--now");
+    command("lock", path, "--once", "c", "--", "true");
+  };
+  await assert.rejects(client.once(path, "b", { retry: true }, overtaken), LockLostError);
+  assert.equal(await client.once(path, "c", () => {}), false);
+});
+
+test("rate", async () => {
+  const [limiter, began] = [client.rateLimiter("/typescript/rate", { limit: 2, windowMs: 500 }), performance.now()];
+  await Promise.all([limiter.wait(), limiter.wait(2), limiter.wait(2)]);
+  assert(performance.now() - began > 950);
+  await assert.rejects(limiter.allow(3), RangeError);
+  assert.throws(() => client.rateLimiter("/typescript/rate", { limit: 2 } as never), TypeError);
+
+  const hourly = client.rateLimiter("/typescript/hourly", { limit: 1, windowMs: 3_600_000 });
+  assert.deepEqual([await hourly.allow(), await hourly.allow()], [true, false]);
+  await assert.rejects(hourly.wait(1, { waitMs: 50 }), NotAcquiredError);
+  await assert.rejects(hourly.wait(1, { signal: AbortSignal.timeout(50) }), { name: "TimeoutError" });
+});

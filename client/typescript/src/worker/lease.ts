@@ -30,7 +30,7 @@ export class LeaseRequest extends Claim {
 
   protected async obtain(): Promise<void> {
     const { terms, core } = this;
-    const [first, ...and] = terms.paths.map((path) => ({ path }));
+    const [first, ...and] = terms.locks ?? terms.paths.map((path) => ({ path }));
     const request = { ...first, and, label: core.settings.label, ttlMs: Math.round(terms.ttlMs!) };
     for (let tries = 1; this.wanted(); await core.link.backOff(tries++)) {
       const sent = now();

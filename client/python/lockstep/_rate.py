@@ -1,0 +1,78 @@
+"""One rate for many processes. Permits are leases that nobody releases."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING
+
+from ._errors import NotAcquired, Refused
+from ._lease import LeaseRequest
+from ._terms import DAY, Seconds, Terms, check_paths, check_wait, seconds
+
+if TYPE_CHECKING:
+    from ._client import Client
+
+_MAX_LIMIT = 100_000_000
+
+
+class RateLimiter:
+    """Hands out the permits of one rate. Threads, tasks and forked processes may share it.
+
+    Its methods raise Refused with the reason "permits" if others use the path with another rate.
+    """
+
+    def __init__(self, client: Client, path: str, limit: int, window: Seconds) -> None:
+        self._client, self._path = client, check_paths(path)[0]
+        self._limit = _count("limit", limit, _MAX_LIMIT)
+        self._window = seconds("window", window, 0.1, 7 * DAY)
+
+    def wait(self, permits: int = 1, *, wait: Seconds | None = None) -> None:
+        """Waits in the lock's queue for the permits, and takes a connection meanwhile. It raises NotAcquired after `wait`."""
+        with self._request(permits, wait) as request:
+            request.wait()
+
+    async def wait_async(self, permits: int = 1, *, wait: Seconds | None = None) -> None:
+        """Is `wait` for asyncio."""
+        with self._request(permits, wait) as request:
+            await request.wait_async()
+
+    def allow(self, permits: int = 1) -> bool:
+        """Takes the permits if they are free and nobody waits, and returns whether it has."""
+        with suppress(NotAcquired):
+            self.wait(permits, wait=0)
+            return True
+        return False
+
+    async def allow_async(self, permits: int = 1) -> bool:
+        """Is `allow` for asyncio."""
+        with suppress(NotAcquired):
+            await self.wait_async(permits, wait=0)
+            return True
+        return False
+
+    @contextmanager
+    def _request(self, permits: int, wait: Seconds | None) -> Iterator[LeaseRequest]:
+        # The service compares the totals of a lock, but not the TTLs of its leases. So the total of a second lock carries the window.
+        locks = [
+            {"path": self._path, "permits": _count("permits", permits, self._limit), "of": self._limit},
+            {"path": self._path + "/window", "of": self._limit + round(self._window * 1000)},
+        ]
+        request = LeaseRequest(self._client._running(), Terms((self._path,), {}, check_wait(wait), self._window), locks)
+        request.core.submit(request, request.run)
+        try:
+            yield request
+        except Refused as error:
+            if error.reason != "permits":
+                raise
+            problem = f"{self._path}: the path is in use with another rate than {self._limit} in {self._window:g} seconds"
+            raise Refused(f"{problem}: give all its users one rate, or give the new rate a new path", error.reason) from None
+        request.keep()
+
+
+def _count(name: str, value: int, most: int) -> int:
+    if type(value) is not int:
+        raise TypeError(f"{name} must be an integer")
+    if not 1 <= value <= most:
+        raise ValueError(f"{name} is {value}: want 1 to {most}")
+    return value
