@@ -50,6 +50,7 @@ class Core:
         self.loop = Loop()
         self.link = Link(self.loop, config, certificates, current_host().log)
         self.calls: set[Call[Any]] = set()
+        self.permit_queues: dict[str, Any] = {}
         self.closing = False
         self.closed = Latch()
         self.may_explain, self.may_warn = _Budget().take, _Budget().take

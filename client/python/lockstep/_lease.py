@@ -46,6 +46,7 @@ class LeaseRequest(Claim):
         super().__init__(core, terms)
         self._locks = locks or [{"path": path, **terms.mode} for path in terms.paths]
         self.secret, self.kept = os.urandom(16).hex(), False
+        self._sent = False
         self.holding.validity = lambda: math.inf
         self._heard_at = -math.inf
 
@@ -59,7 +60,7 @@ class LeaseRequest(Claim):
         while not self.given_up:
             left = min(self.began + terms.wait - now(), 2e6)
             wait_ms = -1 if terms.wait == math.inf else max(round(left * 1000), 1) if terms.wait else 0
-            sent = now()
+            sent, self._sent = now(), True
             try:
                 # The service keeps its place for 6 s after a request has ended.
                 answer = await self.core.link.attempt("LeaseService/Acquire", {**request, "secret": self.secret, "waitMs": wait_ms}, "", 4)
@@ -76,12 +77,13 @@ class LeaseRequest(Claim):
                 self.secret = os.urandom(16).hex()  # it has lost its place
 
     def give_up(self) -> None:
-        if not self.given_up and not self.granted:  # the request may be waiting at a node
-            self.core.loop.call(lambda: self.core.loop.spawn(_release(self.core, self.secret)))
+        waiting = not self.given_up and not self.granted
         super().give_up()
+        if waiting:  # the request may be at a node
+            self.core.loop.call(lambda: self.core.loop.spawn(self.give_back()))
 
     async def give_back(self) -> bool:
-        return self.kept or await _release(self.core, self.secret)
+        return self.kept or not self._sent or await _release(self.core, self.secret)
 
     def keep(self) -> Lease:
         self.kept = True

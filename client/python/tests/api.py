@@ -102,6 +102,18 @@ class Locks(unittest.IsolatedAsyncioTestCase):
             await asyncio.wait_for(hourly.wait_async(), 0.2)
         eventually(lambda: not client.explain(self.path + "-hourly").waiters)
 
+    async def test_rate_with_many_waiters(self) -> None:
+        limiter = client.rate_limiter(self.path, 200, 3600)
+        await limiter.wait_async(200)
+        waiters = asyncio.gather(*(limiter.wait_async() for _ in range(200)))
+        await asyncio.to_thread(eventually, lambda: len(client.explain(self.path).waiters) >= 6)
+        with self.assertRaises(NotAcquired):
+            await limiter.wait_async(wait=0.5)
+        self.assertEqual(len(client.explain(self.path).waiters), 6)
+        self.assertFalse(limiter.allow())
+        command("release", self.path, "--force", "--now")
+        await waiters
+
     def test_exclusive(self) -> None:
         with lock(self.path) as first:
             for wait, reason in (0, "held"), (0.05, "timed_out"):

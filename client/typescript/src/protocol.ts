@@ -17,7 +17,7 @@ export interface Settings {
 export interface Terms {
   paths: string[];
   mode: { mode: string; permits?: number; of?: number };
-  /** For a lease: counting locks, in place of exclusive ones at `paths`. */
+  /** For the permits of a rate: counting locks, in place of exclusive ones at `paths`. */
   locks?: { path: string; permits: number; of: number }[];
   waitMs: number;
   ttlMs?: number;

@@ -174,7 +174,7 @@ export interface Rate {
 
 /** Its methods reject with a RefusedError with the reason "permits" if others use the path with another rate. */
 export interface RateLimiter {
-  /** Waits in the lock's queue for permits, by default one, and takes a connection meanwhile. */
+  /** Waits in the lock's queue for permits, by default one. */
   wait(permits?: number, options?: Pick<LockOptions, "waitMs" | "signal">): Promise<void>;
   /** Takes the permits if they are free and nobody waits, and returns whether it has. */
   allow(permits?: number): Promise<boolean>;

@@ -399,3 +399,16 @@ test("rate", async () => {
   await assert.rejects(hourly.wait(1, { waitMs: 50 }), NotAcquiredError);
   await assert.rejects(hourly.wait(1, { signal: AbortSignal.timeout(50) }), { name: "TimeoutError" });
 });
+
+test("rate with many waiters", async () => {
+  const path = "/typescript/waiters";
+  const limiter = client.rateLimiter(path, { limit: 200, windowMs: 3_600_000 });
+  await limiter.wait(200);
+  const waiters = Promise.all(Array.from({ length: 200 }, () => limiter.wait()));
+  await eventually(async () => (await client.explain(path)).waiters.length >= 6);
+  await assert.rejects(limiter.wait(1, { waitMs: 500 }), NotAcquiredError);
+  assert.equal((await client.explain(path)).waiters.length, 6);
+  assert.equal(await limiter.allow(), false);
+  command("release", path, "--force", "--now");
+  await waiters;
+});

@@ -9,6 +9,7 @@ import { SessionClaim } from "./acquire.js";
 import type { Claim } from "./claim.js";
 import { Adoption, LeaseRequest } from "./lease.js";
 import { Link, type Wanted } from "./link.js";
+import { PermitRequest } from "./permits.js";
 import { explain, getValue, setValue } from "./reads.js";
 import { Session } from "./session.js";
 import { within } from "./signal.js";
@@ -33,6 +34,7 @@ function isStale(session: Session): boolean {
 export class Core implements Handlers {
   readonly link: Link;
   readonly claims = new Map<number, Claim>();
+  readonly permitQueues = new Map<string, Set<PermitRequest>>();
   readonly mayExplain = budget();
   readonly #watches = new Map<number, { stop: AbortController; events: AsyncGenerator<LockEvent[], void> }>();
   readonly #sweeper = setInterval(() => this.#endIdleSessions(), IDLE_LASTS_MS / 6);
@@ -68,7 +70,8 @@ export class Core implements Handlers {
   }
 
   async acquireLease(id: number, terms: Terms) {
-    const [claim, path] = [new LeaseRequest(this, id, terms), terms.paths[0]!];
+    const claim = terms.locks ? new PermitRequest(this, id, terms) : new LeaseRequest(this, id, terms);
+    const path = terms.paths[0]!;
     await claim.begin();
     return { path, ...claim.holding.fences.get(path)!, secret: claim.secret };
   }

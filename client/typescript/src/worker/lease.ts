@@ -22,10 +22,10 @@ async function release(core: Core, secret: string): Promise<boolean> {
 /** Takes a lease, and releases it unless the program has taken it over. */
 export class LeaseRequest extends Claim {
   secret = randomBytes(16).toString("hex");
-  #heardAt = this.began;
+  protected heard = this.began;
 
   protected override heardAt(): number {
-    return this.#heardAt;
+    return this.heard;
   }
 
   protected async obtain(): Promise<void> {
@@ -41,7 +41,7 @@ export class LeaseRequest extends Claim {
       } catch (error) {
         if (reasonOf(error) === "lease_ended") this.secret = randomBytes(16).toString("hex"); // it has lost its place
         else if (!(error instanceof UnavailableError)) throw error;
-        else if (now() - sent > REPEAT_AFTER_MS - TICK_MS && core.link.answeredAt > sent) this.#heardAt = now(); // a wait in the queue
+        else if (now() - sent > REPEAT_AFTER_MS - TICK_MS && core.link.answeredAt > sent) this.heard = now(); // a wait in the queue
       }
     }
   }

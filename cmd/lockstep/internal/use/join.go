@@ -55,6 +55,9 @@ exits with 0 by itself stays listed meanwhile, for at most --ttl. Any other end 
 			if as == "" || len(as) > client.MaxValue {
 				return cli.Usagef("lockstep join: --as has %d bytes: want 1 to %d", len(as), client.MaxValue)
 			}
+			if f.wait < 0 {
+				return cli.Usagef("lockstep join: --wait %v is negative: want a time such as 30s", f.wait)
+			}
 			if !cmd.Flags().Changed("wait") {
 				f.wait = f.ttl + nameSlack
 			}
