@@ -2,6 +2,10 @@ package engine
 
 import "lockstep/engine/fingerprint"
 
+// DigestFormat identifies how digests are computed. Equal states may have different digests in different formats. Snapshots
+// contain the digest, so it changes only with their format.
+const DigestFormat = snapshotVersion
+
 // Seeds separate the fingerprints of different kinds of records.
 const (
 	seedHeader       = 1

@@ -20,6 +20,7 @@ import (
 	"lockstep/nodes/peerrpc"
 	"lockstep/nodes/peers"
 	"lockstep/nodes/serve"
+	"lockstep/nodes/splitbrain"
 	"lockstep/nodes/tracing"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
@@ -68,6 +69,8 @@ type Node struct {
 	peers   *peers.Manager
 	asker   *peerrpc.Caller
 	server  *serve.Server
+	// splitBrain hears from peers, from identity, and from compareReplicas.
+	splitBrain *splitbrain.Monitor
 	// raft, identity and detector are set when Run has opened them.
 	raft     atomic.Pointer[raftwire.Raft]
 	identity atomic.Pointer[identity.Keeper]
@@ -127,10 +130,11 @@ func (n *Node) build() error {
 	if deps.Applied != nil {
 		n.replica.Subscribe(deps.Applied)
 	}
+	n.splitBrain = splitbrain.New(cfg.Node, deps.Logger)
 	n.peers, err = peers.New(cfg.peers(), peers.Deps{
 		Network: deps.Network, Clocks: deps.Clocks, Rand: deps.Rand, Logger: deps.Logger,
 		Welcome: func() *lockstepv1.Welcome { return n.server.Welcome() }, Epoch: n.replica.Epoch,
-		Revoked: n.Revoked, Outsider: n.outsider, Operator: n.preferred,
+		Revoked: n.Revoked, Outsider: n.outsider, Operator: n.preferred, SecondProcess: n.splitBrain.SecondProcess,
 	})
 	if err != nil {
 		return err
@@ -149,7 +153,7 @@ func (n *Node) build() error {
 		Limits:   cfg.Limits, Replica: n.replica, Tracker: n.tracker, Peers: n.peers, Members: n, Operators: n,
 		Clocks: deps.Clocks, Logger: deps.Logger, AddCounts: deps.Observer != nil,
 		RelayBase: deps.Rand.Uint64() >> 1, Certificates: deps.Certificates, Audit: deps.Audit, Bug: deps.Bug,
-		DiskFree: deps.DiskFree, HeartbeatTimeout: cfg.HeartbeatTimeout,
+		DiskFree: deps.DiskFree, HeartbeatTimeout: cfg.HeartbeatTimeout, SplitBrain: n.splitBrain,
 	})
 	if deps.Audit != nil {
 		n.replica.Subscribe(deps.Audit)

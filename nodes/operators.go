@@ -48,7 +48,9 @@ func (n *Node) abilitiesOf(ctx context.Context, node string) *lockstepv1.Abiliti
 
 // Abilities implements peerrpc.Answers.
 func (a answers) Abilities() *lockstepv1.AbilitiesReply {
-	return &lockstepv1.AbilitiesReply{MaxClusterVersion: a.node.maxClusterVersion.Load(), Certificates: a.node.certificates()}
+	return &lockstepv1.AbilitiesReply{
+		MaxClusterVersion: a.node.maxClusterVersion.Load(), Certificates: a.node.certificates(), Digests: a.node.splitBrain.Digests(),
+	}
 }
 
 // certificates returns those that this node uses, or nil.

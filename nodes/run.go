@@ -62,6 +62,7 @@ func (n *Node) Run(ctx context.Context) error {
 	loops.Go(func() { n.watchDisk(serving, raft) })
 	loops.Go(func() { n.followMembers(serving, raft) })
 	loops.Go(func() { n.keepMembers(serving, raft) })
+	loops.Go(func() { n.compareReplicas(serving, raft) })
 	n.running.Store(true)
 	n.deps.Logger.Info("node runs", "address", listener.Addr(), "term", raft.Term())
 	select {
@@ -101,7 +102,7 @@ func (n *Node) identify(raft *raftwire.Raft) error {
 		Node: n.cfg.Node, Cluster: n.cfg.Cluster, Epoch: n.cfg.Epoch, Members: n.cfg.Members, FormAfter: n.cfg.FormAfter, Traces: n.cfg.Traces,
 	}, identity.Deps{
 		Raft: raft, Epoch: n.replica.Epoch, Rand: n.rand, Clock: n.deps.Clocks.Mono,
-		Logger: n.deps.Logger, Changed: n.peers.Retry, Halt: n.deps.Halt,
+		Logger: n.deps.Logger, Changed: n.peers.Retry, Halt: n.deps.Halt, SplitBrain: n.splitBrain,
 	})
 	if err != nil {
 		return errors.Join(err, raft.Shutdown(context.Background()))

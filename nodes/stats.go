@@ -8,6 +8,7 @@ import (
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/group/watch"
 	"lockstep/nodes/peers"
+	"lockstep/nodes/splitbrain"
 )
 
 // Stats describes a node. Its fields are not read at one instant.
@@ -32,13 +33,15 @@ type Stats struct {
 	Raft    raftwire.Stats
 	Peers   peers.Stats
 	Watches watch.Stats
+	// SplitBrain is empty unless the node sees a split brain.
+	SplitBrain []splitbrain.Finding
 }
 
 // Stats returns the node's counters. Raft's counters are missing before Run has opened Raft.
 func (n *Node) Stats() Stats {
 	stats := Stats{
 		Requests: n.server.Requests(), Bugs: n.server.Bugs(), FailedValidations: n.server.FailedValidations(),
-		AuditLost: n.server.AuditLost(), Peers: n.peers.Stats(), Watches: n.hub.Stats(),
+		AuditLost: n.server.AuditLost(), Peers: n.peers.Stats(), Watches: n.hub.Stats(), SplitBrain: n.SplitBrain(),
 	}
 	stats.Clients, stats.Relayed = n.server.Connections()
 	n.replica.Read(func(e *engine.Engine) { stats.Index, stats.Counts = e.Index(), e.Counts() })

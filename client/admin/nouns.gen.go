@@ -78,6 +78,14 @@ func fromDistance(in *lockstepv1.Distance) (out Distance) {
 	return out
 }
 
+// fromSplitBrain translates *lockstepv1.SplitBrain to SplitBrain.
+func fromSplitBrain(in *lockstepv1.SplitBrain) (out SplitBrain) {
+	out.Kind = in.GetKind()
+	out.Node = in.GetNode()
+	out.Detail = in.GetDetail()
+	return out
+}
+
 // status translates *lockstepv1.Status to Status.
 func status(in *lockstepv1.Status) (out Status) {
 	out.Node = in.GetNode()
@@ -127,6 +135,12 @@ func status(in *lockstepv1.Status) (out Status) {
 		}
 	}
 	out.HeartbeatTimeout = time.Duration(in.GetHeartbeatTimeoutNs())
+	if list := in.GetSplitBrain(); len(list) > 0 {
+		out.SplitBrain = make([]SplitBrain, len(list))
+		for i := range list {
+			out.SplitBrain[i] = fromSplitBrain(list[i])
+		}
+	}
 	finishStatus(&out, in)
 	return out
 }

@@ -75,6 +75,17 @@ type Status struct {
 	// it starts an election.
 	Distances        []Distance    `json:"distances,omitempty"`
 	HeartbeatTimeout time.Duration `json:"heartbeat_timeout_ns,omitempty"`
+	// SplitBrain is empty unless the node sees a split brain.
+	SplitBrain []SplitBrain `json:"split_brain,omitempty"`
+}
+
+// SplitBrain says that Node does not share the history of the node that reports it. See "Split brain" in docs/repair.md.
+type SplitBrain struct {
+	// Kind is "diverged_replica", "copied_disk" or "rival_cluster".
+	Kind string `json:"kind"`
+	Node string `json:"node"`
+	// Detail is a sentence for operators.
+	Detail string `json:"detail"`
 }
 
 // Distance is the round-trip time to another node.

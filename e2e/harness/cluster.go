@@ -89,7 +89,7 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 	c := &Cluster{Data: t.TempDir(), options: o}
 	_, plan := Prepare(t, c.Data, o.Nodes)
 	if o.Redis {
-		require.NoError(t, c.layout().PickRedis(plan, netip.MustParseAddrPort("127.0.0.1:0")))
+		require.NoError(t, c.Layout().PickRedis(plan, netip.MustParseAddrPort("127.0.0.1:0")))
 	}
 	if o.Relayed {
 		c.Relay = relay.New(relay.Quality{}, rand.New(rand.NewPCG(1, 0)))
@@ -97,7 +97,7 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 		c.Relay.Know("anybody", netip.MustParseAddr("127.0.0.1"))
 	}
 	for i, m := range plan.Members {
-		n := &Node{Name: m.Node, Address: m.Address, Admin: m.Admin, Redis: m.Redis, args: c.layout().Serve(m.Node)}
+		n := &Node{Name: m.Node, Address: m.Address, Admin: m.Admin, Redis: m.Redis, args: c.Layout().Serve(m.Node)}
 		if o.Relayed {
 			n.Listen = FreeAddress(t)
 			if o.OwnHosts {
@@ -134,22 +134,23 @@ func Prepare(t testing.TB, dir string, nodes int) (launch.Layout, *launch.Plan) 
 	return layout, plan
 }
 
-func (c *Cluster) layout() launch.Layout { return launch.Layout{Root: c.Data} }
+// Layout says where the files of the cluster are.
+func (c *Cluster) Layout() launch.Layout { return launch.Layout{Root: c.Data} }
 
 // Credentials returns the credentials of the cluster's clients.
-func (c *Cluster) Credentials() (*certs.Credentials, error) { return c.layout().Credentials() }
+func (c *Cluster) Credentials() (*certs.Credentials, error) { return c.Layout().Credentials() }
 
 // Spare creates a node that belongs to no cluster and has no list of members. It does not start the
 // node.
 func (c *Cluster) Spare(t testing.TB) *Node {
 	t.Helper()
 	n := &Node{Name: fmt.Sprintf("n%d", len(c.Nodes)+1), Address: FreeAddress(t)}
-	n.args = c.layout().Serve(n.Name, c.options.Serve...)
+	n.args = c.Layout().Serve(n.Name, c.options.Serve...)
 	p := Start(t, Command{Path: Binary(t, "lockstepd"), Args: []string{
-		"certs", "node", n.Name, "--authority", filepath.Join(c.Data, "pki"), "--dir", c.layout().NodeDir(n.Name), "--host", "127.0.0.1",
+		"certs", "node", n.Name, "--authority", filepath.Join(c.Data, "pki"), "--dir", c.Layout().NodeDir(n.Name), "--host", "127.0.0.1",
 	}})
 	require.Zero(t, p.Wait(t), p.Output())
-	require.NoError(t, os.WriteFile(c.layout().Config(n.Name), fmt.Appendf(nil,
+	require.NoError(t, os.WriteFile(c.Layout().Config(n.Name), fmt.Appendf(nil,
 		"node: %s\ncluster: %s\nlisten: %s\ndata: data\ntls:\n  ca: ca.pem\n"+
 			"  certificate: node.pem\n  key: node-key.pem\nadmin:\n  listen: \"\"\n",
 		n.Name, c.status.Cluster(), n.Address), 0o600))
@@ -161,7 +162,7 @@ func (c *Cluster) Spare(t testing.TB) *Node {
 func (c *Cluster) Wipe(t testing.TB, n *Node) {
 	t.Helper()
 	require.True(t, n.Process.Ended())
-	require.NoError(t, os.RemoveAll(c.layout().Data(n.Name)))
+	require.NoError(t, os.RemoveAll(c.Layout().Data(n.Name)))
 }
 
 // Ports returns a random range in which to look for free ports. It is below the system's ephemeral

@@ -44,13 +44,15 @@ type Cluster struct {
 	Nodes  []Node `json:"nodes"`
 	// Authorities lists the certificate authorities that any node trusts.
 	Authorities []Authority `json:"authorities,omitempty"`
+	// SplitBrain is empty unless a node sees a split brain.
+	SplitBrain []SplitBrain `json:"split_brain,omitempty"`
 	// Warnings says what needs an operator soon: certificates that expire, disks that get full, and the like.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
 // NewCluster combines the answers of the nodes.
 func NewCluster(nodes []Node) Cluster {
-	c := Cluster{Nodes: nodes}
+	c := Cluster{Nodes: nodes, SplitBrain: splitBrains(nodes)}
 	var furthest, term uint64
 	for i, n := range nodes {
 		if n.Status == nil {
@@ -188,6 +190,7 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 			"or let them reach each other again.\n",
 			answering, voters)
 	}
+	p.splitBrain(c)
 	return p.print(w)
 }
 

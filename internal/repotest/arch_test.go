@@ -101,6 +101,7 @@ var rules = []rule{
 	// Inside nodes: each row may use the rows above it, as far as it lists them.
 	{"nodes/tracing", []string{}, "every part of a node measures with it"},
 	{"nodes/share", []string{"internal/ratelimit"}, "it counts what clients use, whatever that is"},
+	{"nodes/splitbrain", []string{"api/..."}, "it weighs evidence that is handed in"},
 	{"nodes/group/expiry", []string{"engine/...", "internal/probe"}, "silence is arithmetic on clocks that are handed in"},
 	{"nodes/group/quorum", []string{"internal/probe"}, "a quorum check needs answers of voters, not Raft itself"},
 	{"nodes/group/detector", []string{"api/...", "internal/probe"}, "it asks nodes through functions that are handed in"},
@@ -131,7 +132,7 @@ var rules = []rule{
 	},
 	{
 		"nodes/identity",
-		[]string{"nodes/group/raftwire", "api/...", "internal/probe"},
+		[]string{"nodes/group/raftwire", "nodes/splitbrain", "api/...", "internal/probe"},
 		"it decides which nodes belong to one cluster, before Raft starts",
 	},
 	{"nodes/group/replica", []string{"nodes/group/raftwire", "engine/...", "internal/probe"}, "it applies the log to the engine"},
@@ -165,7 +166,7 @@ var rules = []rule{
 		"nodes/group/raftwire", "nodes/tracing", "engine/...", "transport/...", "internal/probe",
 	}, "it holds everything that ends with a term"},
 	{"nodes/serve", []string{
-		"nodes/audit", "nodes/group/leadership", "nodes/group/expiry", "nodes/group/quorum",
+		"nodes/audit", "nodes/group/leadership", "nodes/group/expiry", "nodes/group/quorum", "nodes/splitbrain",
 		"nodes/group/propose", "nodes/peerrpc", "nodes/peers", "nodes/group/raftwire", "nodes/group/replica",
 		"nodes/share", "nodes/wire", "nodes/backup", "engine/...", "api/...", "transport/...", "internal/probe", "internal/ratelimit",
 	}, "it serves clients and reaches no disk"},

@@ -51,6 +51,9 @@ func (k *Keeper) judge(node string, intro *lockstepv1.Introduction) (about strin
 		return k.returning(node, intro)
 	default:
 		k.yield(node, intro)
+		if k.settled() && !intro.GetUnsettled() { // a disk that has missed a restore has no leader, and grants nothing
+			k.deps.SplitBrain.Rival(node, intro)
+		}
 		return k.cfg.Node, k.foreign(node, intro)
 	}
 }

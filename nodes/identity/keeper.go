@@ -16,6 +16,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/splitbrain"
 )
 
 // quorumWait is how long a new process waits for all voters to answer. After that, a majority is
@@ -73,6 +74,8 @@ type Deps struct {
 	Changed func()
 	// Halt stops the process at once. It must not return.
 	Halt func(reason error)
+	// SplitBrain is told of old copies of disks, and of rival clusters.
+	SplitBrain *splitbrain.Monitor
 }
 
 // Keeper keeps the identity of this node's disk and decides on introductions. All methods may be
@@ -93,6 +96,8 @@ type Keeper struct {
 	// heard maps each node to its latest introduction to this process, and agreed to whether this node accepted it.
 	heard  map[string]*lockstepv1.Introduction
 	agreed map[string]bool
+	// restarted says when this process last learned of a new process of each node.
+	restarted map[string]time.Time
 	// ahead is nil unless this node knows that its own log is older than a change of the members.
 	ahead *ahead
 	// expelled is why other members say that this node is no longer a member, or "".
@@ -104,6 +109,8 @@ type Keeper struct {
 	// logged holds the refusals logged since the time in since.
 	logged map[string]bool
 	since  time.Time
+	// haltAt is zero unless this process has found that its disk is an old copy.
+	haltAt time.Time
 	// opened is the start time of this process.
 	opened time.Time
 }
@@ -114,7 +121,7 @@ func Open(cfg Config, deps Deps) (*Keeper, error) {
 	k := &Keeper{
 		cfg: cfg, deps: deps, process: deps.Rand.Uint64() | 1, // never 0, which means no process
 		memories: make(map[string]memory), heard: make(map[string]*lockstepv1.Introduction), agreed: make(map[string]bool),
-		opened: deps.Clock.Now(),
+		restarted: make(map[string]time.Time), opened: deps.Clock.Now(),
 	}
 	id := randomID(deps.Rand)
 	found, err := load(deps.Raft, recordKey, &k.record)
@@ -241,6 +248,9 @@ func compare(a, b *lockstepv1.Introduction) int {
 // returned lets a restarted node take part as soon as enough members have answered. Until then it
 // returns which members the node waits for. k.mu is held.
 func (k *Keeper) returned() *lockstepv1.Problem {
+	if k.record.Outdated != "" {
+		return problem("%s", k.record.Outdated)
+	}
 	accepted := k.accepted()
 	silent, enough := k.silent(k.roster(), accepted)
 	// A member may know of a later change. That must not shorten the wait.
@@ -253,6 +263,9 @@ func (k *Keeper) returned() *lockstepv1.Problem {
 	}
 	for _, node := range slices.Sorted(maps.Keys(accepted)) {
 		k.checkRollback(node, accepted[node].GetMemory())
+		if k.record.Outdated != "" {
+			return problem("%s", k.record.Outdated)
+		}
 	}
 	k.abstain(accepted)
 	k.ready, k.waits = true, ""
@@ -280,6 +293,8 @@ func (k *Keeper) Proceed() {
 	k.rebuilt()
 	switch { // the reason for waiting is already recorded, so the results are ignored
 	case k.ready:
+	case !k.haltAt.IsZero() && !k.deps.Clock.Now().Before(k.haltAt):
+		k.deps.Halt(outdatedError(k.record.Outdated))
 	case k.belongs():
 		k.returned()
 	default:

@@ -14,6 +14,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/splitbrain"
 )
 
 // disk is a node's disk. The tests write its Raft state themselves.
@@ -98,6 +99,7 @@ func begin(node string, d *disk) (*process, error) {
 	}, Deps{
 		Raft: d, Epoch: func() uint64 { return 1 }, Rand: random, Clock: p.clock, Logger: slog.New(slog.DiscardHandler),
 		Changed: func() {}, Halt: func(reason error) { p.halted = reason.Error() },
+		SplitBrain: splitbrain.New("", slog.New(slog.DiscardHandler)),
 	})
 	p.Keeper = keeper
 	return p, err
@@ -250,6 +252,11 @@ func TestOldCopyIsFoundHoweverOftenItIsStarted(t *testing.T) {
 	assert.Contains(t, refused.GetDetail(), "members replace n3")
 	process.clock.Advance(quorumWait)
 	process.Proceed()
+	_, refused = meet(n2, process)
+	require.NotNil(t, refused, "it uses no connection until it halts")
+	require.False(t, process.Ready())
+	process.clock.Advance(haltDelay)
+	process.Proceed()
 	assert.Contains(t, process.halted, "a process has run on the disk that the copy does not know of")
 	_, err := begin("n3", old)
 	require.ErrorIs(t, err, ErrOutdated)
@@ -360,4 +367,12 @@ func TestOnlyVoterTrustsNoStranger(t *testing.T) {
 	back := start(t, "n1", n1.disk)
 	assert.NotNil(t, back.hear("n9", n9.Introduce("n1")))
 	assert.True(t, back.NonMember("n9"))
+}
+
+func TestLateIntroductionOfThePreviousProcessIsNoSplitBrain(t *testing.T) {
+	n1, _, n3 := formed(t)
+	late := n3.Introduce("n1")
+	meet(n1, start(t, "n3", n3.disk))
+	require.NotNil(t, n1.Admit("n3", late))
+	require.Empty(t, n1.deps.SplitBrain.Findings())
 }

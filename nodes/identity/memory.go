@@ -3,6 +3,7 @@ package identity
 import (
 	"fmt"
 	"maps"
+	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/probe"
@@ -11,6 +12,10 @@ import (
 func (m memory) message() *lockstepv1.DiskMemory {
 	return &lockstepv1.DiskMemory{Disk: m.Disk, Start: m.Start, Process: m.Process, Term: m.Term, Index: m.Index}
 }
+
+// haltDelay is how long a process on an old copy lives on, if it does not take part yet. It refuses all connections meanwhile. Its
+// introduction must still reach the node that knows better, which then reports the copy.
+const haltDelay = 100 * time.Millisecond
 
 // checkRollback compares this disk with what another node remembers about it. If the disk has less, it was
 // restored from an old copy and has forgotten votes or log entries on which other nodes rely. The
@@ -33,7 +38,10 @@ func (k *Keeper) checkRollback(node string, m *lockstepv1.DiskMemory) {
 	probe.Reached(probe.IdentityRolledBack)
 	k.record.Outdated = fmt.Sprintf("%s; %s remembers that %s", copied(k.cfg.Node), node, lost)
 	save(k.deps.Raft, recordKey, k.record)
-	k.deps.Halt(outdatedError(k.record.Outdated))
+	if k.ready {
+		k.deps.Halt(outdatedError(k.record.Outdated))
+	}
+	k.haltAt = k.deps.Clock.Now().Add(haltDelay)
 }
 
 // remember records what another node says about its disk. It rejects a disk that was further ahead
@@ -42,6 +50,9 @@ func (k *Keeper) remember(node string, intro *lockstepv1.Introduction) *lockstep
 	m := k.memories[node]
 	if m.Disk != intro.GetDisk() {
 		m = memory{Disk: intro.GetDisk()}
+	}
+	if k.provesOldCopy(node, m, intro) {
+		k.deps.SplitBrain.OldCopy(node, intro.GetDisk())
 	}
 	started := intro.GetStart() > m.Start
 	// A delayed introduction of the same process may be older than its latest acknowledgement.
@@ -54,9 +65,25 @@ func (k *Keeper) remember(node string, intro *lockstepv1.Introduction) *lockstep
 	m.Term = max(intro.GetTerm(), m.Term)
 	k.memories[node] = m
 	if started {
+		k.restarted[node] = k.deps.Clock.Now()
 		k.save()
 	}
 	return nil
+}
+
+// lateIntroductions is for how long after a node's restart an introduction of its previous process may still be judged.
+const lateIntroductions = 30 * time.Second
+
+// provesOldCopy reports whether an introduction shows that a disk has less than this node remembers. k.mu is held.
+func (k *Keeper) provesOldCopy(node string, m memory, intro *lockstepv1.Introduction) bool {
+	switch {
+	case intro.GetStart() > m.Start:
+		return intro.GetTerm() < m.Term || intro.GetLastIndex() < m.Index
+	case intro.GetStart() == m.Start:
+		return intro.GetProcess() != m.Process
+	default:
+		return k.deps.Clock.Since(k.restarted[node]) > lateIntroductions
+	}
 }
 
 // Acknowledged records that another node has reached term and has stored the committed log entry at

@@ -48,7 +48,7 @@ type Answers interface {
 	// History calls done once with what this node's audit log has for the request, or with the reason why
 	// it has nothing. The search ends with ctx.
 	History(ctx context.Context, q *lockstepv1.ListHistory, done func(*lockstepv1.History, *lockstepv1.Problem))
-	// Abilities returns what this node says about its program and its certificate.
+	// Abilities returns what this node says about its program, its certificate and its state.
 	Abilities() *lockstepv1.AbilitiesReply
 }
 

@@ -56,7 +56,7 @@ func (c Config) Validate() error {
 	return errors.Join(problems...)
 }
 
-// Deps are the dependencies of a Manager. All fields except Operator, Epoch, Revoked and Outsider are required.
+// Deps are the dependencies of a Manager. All fields except Operator, Epoch, Revoked, Outsider and SecondProcess are required.
 type Deps struct {
 	Network transport.Network
 	Clocks  clocks.Clocks
@@ -77,6 +77,9 @@ type Deps struct {
 	// Outsider is called when a certificate of a node is refused because the node is not a member, or because the
 	// certificate is revoked. It is called once an hour for each such node and machine, and must not block.
 	Outsider func(peer transport.Peer, why string)
+	// SecondProcess is called whenever a process on a host is refused because another one answers with the same disk. It must
+	// not block.
+	SecondProcess func(node string, process uint64, host string)
 }
 
 // Identity introduces this node, and decides on the introductions of other nodes when a connection

@@ -96,7 +96,7 @@ func (m *Manager) receive(
 	if !open {
 		return problem(lockstepv1.Code_CODE_STOPPING, "%s is stopping", m.cfg.Node), nil
 	}
-	if other := l.checkDuplicate(ctx, intro); other != nil {
+	if other := l.checkDuplicate(ctx, in.Peer, intro); other != nil {
 		return other, nil
 	}
 	refused = m.identity.Admit(node, intro)
@@ -146,7 +146,7 @@ func (m *Manager) introduced(conn transport.Conn) bool {
 // asks there. If nothing has answered at that address for some time, and no earlier process has returned
 // in the meantime, it accepts the new process as the only one. A process with another disk is no
 // answer, unless this node has accepted it: then the configuration says which disk is the member's.
-func (l *link) checkDuplicate(ctx context.Context, intro *lockstepv1.Introduction) *lockstepv1.Problem {
+func (l *link) checkDuplicate(ctx context.Context, from transport.Peer, intro *lockstepv1.Introduction) *lockstepv1.Problem {
 	l.mu.Lock()
 	known, address := l.process, l.address
 	if known == intro.GetProcess() {
@@ -175,6 +175,9 @@ func (l *link) checkDuplicate(ctx context.Context, intro *lockstepv1.Introductio
 			address, l.node, l.m.cfg.Node)
 	case found.GetDisk() == intro.GetDisk() && found.GetProcess() != intro.GetProcess():
 		probe.Reached(probe.PeersFoundACopy)
+		if report := l.m.deps.SecondProcess; report != nil {
+			report(l.node, intro.GetProcess(), hostOf(from))
+		}
 		return problem(lockstepv1.Code_CODE_NO_MEMBER, "%s is already running at %s, on a disk with the same identity: "+
 			"one of the two data directories is a copy of the other; stop this process and delete its data directory", l.node, address)
 	}

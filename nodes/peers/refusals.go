@@ -58,10 +58,14 @@ const (
 
 // outsider tells the operators that a peer presented the certificate of a revoked or unknown node.
 func (m *Manager) outsider(peer transport.Peer, refused *lockstepv1.Problem) {
-	host := peer.Address[:max(0, strings.LastIndexByte(peer.Address, ':'))] // each connection may have another port
-	if m.deps.Outsider != nil && m.refusals.shouldReport(peer.Principal+" at "+host) {
+	if m.deps.Outsider != nil && m.refusals.shouldReport(peer.Principal+" at "+hostOf(peer)) {
 		m.deps.Outsider(peer, refused.GetDetail())
 	}
+}
+
+// hostOf returns the address of a peer without the port, which may differ for each connection.
+func hostOf(peer transport.Peer) string {
+	return peer.Address[:max(0, strings.LastIndexByte(peer.Address, ':'))]
 }
 
 func (r *refusals) shouldReport(who string) bool {

@@ -96,8 +96,11 @@ func (h *health) note(node string, took time.Duration) {
 	h.roundTrips[node] = took
 }
 
-// describeHealth adds the free disk space, lost audit records and round-trip times to a status.
+// describeHealth adds split brains, the free disk space, lost audit records and round-trip times to a status.
 func (s *Server) describeHealth(st *lockstepv1.Status) {
+	for _, f := range s.splitBrain.Findings() {
+		st.SplitBrain = append(st.SplitBrain, &lockstepv1.SplitBrain{Kind: string(f.Kind), Node: f.Node, Detail: f.Detail})
+	}
 	if s.diskFree != nil {
 		if free, err := s.diskFree(); err == nil {
 			st.DiskFree = &free

@@ -16,6 +16,7 @@ import (
 	"lockstep/nodes/peerrpc"
 	"lockstep/nodes/peers"
 	"lockstep/nodes/share"
+	"lockstep/nodes/splitbrain"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
@@ -90,6 +91,8 @@ type Deps struct {
 	// DiskFree, if not nil, returns the free disk space in bytes. HeartbeatTimeout is Raft's heartbeat timeout. The status reports both.
 	DiskFree         func() (uint64, error)
 	HeartbeatTimeout time.Duration
+	// SplitBrain has findings for the status.
+	SplitBrain *splitbrain.Monitor
 	// Audit is this node's audit log, or nil if it keeps none.
 	Audit audit.Log
 	// Bug, if not nil, is called when a request could not be answered because of a bug. Tests use it to fail.
@@ -129,6 +132,7 @@ type Server struct {
 	diskFree         func() (uint64, error)
 	heartbeatTimeout time.Duration
 	health           health
+	splitBrain       *splitbrain.Monitor
 
 	// requests counts the requests of clients that are connected to this node.
 	requests atomic.Uint64
@@ -166,7 +170,7 @@ func New(deps Deps) *Server {
 		peers: deps.Peers, members: deps.Members, operators: deps.Operators,
 		clocks: deps.Clocks, logger: deps.Logger, audit: deps.Audit,
 		started: int64(deps.Clocks.Boot()), certificates: deps.Certificates, counted: deps.AddCounts,
-		diskFree: deps.DiskFree, heartbeatTimeout: deps.HeartbeatTimeout,
+		diskFree: deps.DiskFree, heartbeatTimeout: deps.HeartbeatTimeout, splitBrain: deps.SplitBrain,
 		relays: map[*relay]struct{}{}, changed: make(chan struct{}),
 		largeSlots: share.NewFairSemaphore(maxConcurrentLarge()), backupLock: make(chan struct{}, 1), bug: deps.Bug,
 	}

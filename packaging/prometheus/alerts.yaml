@@ -23,6 +23,18 @@ groups:
           summary: 'No node of {{ $labels.job }} leads'
           description: 'Nobody can take or release locks. Holders lose theirs when their validity ends.'
           runbook: docs/repair.md#alerts
+      # Two leaders show rival clusters that cannot reach each other.
+      - alert: LockstepSplitBrain
+        expr: |
+          max by (job, kind) (lockstep_split_brain) > 0
+          or label_replace(sum by (job) (lockstep_leader) > 1, "kind", "rival_cluster", "", "")
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.job }} has a split brain: {{ $labels.kind }}'
+          description: 'Nodes do not share one history, so two clients may get the same lock. lockstep status names the nodes.'
+          runbook: docs/repair.md#alerts
       - alert: LockstepNodeNotReady
         expr: lockstep_ready == 0
         for: 2m

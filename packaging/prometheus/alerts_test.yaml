@@ -11,6 +11,8 @@ tests:
         values: 1x1500
       - series: 'lockstep_leader{job="lockstep",instance="n2"}'
         values: 0x1500
+      - series: 'lockstep_split_brain{job="lockstep",instance="n1",kind="diverged_replica"}'
+        values: 0x1500
       - series: 'lockstep_ready{job="lockstep",instance="n1"}'
         values: 1x1500
       - series: 'lockstep_leaderships_total{job="lockstep",instance="n1"}'
@@ -394,6 +396,32 @@ tests:
         eval_time: 15m
         exp_samples:
           - labels: '{alertname="LockstepFewFileDescriptors"}'
+            value: 1
+  - name: two nodes report that they differ
+    interval: 1m
+    input_series:
+      - series: 'lockstep_split_brain{job="lockstep",instance="n1",kind="diverged_replica"}'
+        values: 0x10 1x10
+      - series: 'lockstep_split_brain{job="lockstep",instance="n2",kind="diverged_replica"}'
+        values: 0x10 1x10
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="LockstepSplitBrain"}'
+            value: 1
+  - name: two leaders that know nothing of each other
+    interval: 1m
+    input_series:
+      - series: 'lockstep_leader{job="lockstep",instance="n1"}'
+        values: 1x20
+      - series: 'lockstep_leader{job="lockstep",instance="n2"}'
+        values: 0x10 1x10
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="LockstepSplitBrain"}'
             value: 1
   - name: a bug
     interval: 1m

@@ -11,6 +11,8 @@ const inspectEvery = 128
 
 // hash records the digest of the state at each index, from the first node that reached it.
 type hash struct {
+	// alarmed is set after the first report of a split brain. Its repetitions would crowd out other findings.
+	alarmed bool
 	digests map[moment]seenDigest
 	applied uint64
 }
@@ -57,6 +59,16 @@ func (i *Checker) ClusterVersionRose(index uint64, old []string) {
 	i.checked("HASH")
 	if len(old) > 0 {
 		i.found("HASH", "AllMembersSupportTheVersion", "entry %d raises the cluster version, although %v run an earlier version", index, old)
+	}
+}
+
+// UnexplainedSplitBrain records that a node reports a split brain which no fault has caused.
+func (i *Checker) UnexplainedSplitBrain(node, detail string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if !i.hash.alarmed {
+		i.hash.alarmed = true
+		i.found("HASH", "NoSplitBrainWithoutCause", "%s reports: %s", node, detail)
 	}
 }
 

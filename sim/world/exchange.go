@@ -55,6 +55,10 @@ func (w *World) Exchange(name string, with fault.Contents) error {
 // insert puts contents on the node's disk. The caller holds world.mu.
 func (n *node) insert(c disk.Contents, holds history.DiskHolds) {
 	n.disk.Exchange(c)
+	n.world.mayHaveRivals = true
+	if holds == history.HoldsOldCopy || holds == history.HoldsCopy || n.stolenKey {
+		n.world.mayHaveCopies = true
+	}
 	n.traces = ""
 	n.foreign, n.audited = holds != history.HoldsOwn, auditFile{}
 	n.world.deps.Inside.Exchanged(n.name)

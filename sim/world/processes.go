@@ -157,6 +157,9 @@ func (w *World) SetDisk(name string, q fault.DiskQuality) error {
 func (w *World) Rot(name string) error {
 	n, err := w.node(name)
 	if err == nil {
+		w.mu.Lock()
+		w.mayHaveCopies = true // a log that has lost its end looks like an old copy
+		w.mu.Unlock()
 		n.disk.Rot(disk.PartAny)
 	}
 	return err

@@ -3,6 +3,7 @@ package world
 import (
 	"lockstep/chaos/fault"
 	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/splitbrain"
 )
 
 // Leader implements fault.View.
@@ -59,6 +60,7 @@ func (n *node) refresh() {
 	if n.process == nil || n.last.Paused || n.intruder {
 		return
 	}
+	n.checkAlarms()
 	raft, leading := n.process.RaftStatus()
 	if raft.Term > 0 { // Raft has started
 		n.world.deps.Inside.InTerm(n.name, raft.Term)
@@ -70,6 +72,17 @@ func (n *node) refresh() {
 			n.world.newest = raft.Term
 		}
 		n.world.configure(servers)
+	}
+}
+
+// checkAlarms checks that the node reports no split brain that the faults cannot explain. The caller holds world.mu.
+func (n *node) checkAlarms() {
+	w := n.world
+	for _, f := range n.process.SplitBrain() {
+		explained := f.Kind == splitbrain.CopiedDisk && w.mayHaveCopies || f.Kind == splitbrain.RivalCluster && w.mayHaveRivals
+		if !explained {
+			w.deps.Inside.UnexplainedSplitBrain(n.name, f.Detail)
+		}
 	}
 }
 

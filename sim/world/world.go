@@ -75,6 +75,8 @@ type World struct {
 	// entries is the highest recorded log index, and clusterVersion the version at that index.
 	entries        uint64
 	clusterVersion engine.ClusterVersion
+	// mayHaveCopies and mayHaveRivals are set once a fault may have caused such a split brain.
+	mayHaveCopies, mayHaveRivals bool
 }
 
 var _ fault.Target = (*World)(nil)

@@ -9000,7 +9000,9 @@ type Status struct {
 	// The number of leases that hold or wait. counts_hidden applies.
 	Leases uint64 `protobuf:"varint,112,opt,name=leases,proto3" json:"leases,omitempty"`
 	// How long the node's disk takes for its current write, or took for a slow one in the last minute.
-	SlowWriteNs   int64 `protobuf:"varint,113,opt,name=slow_write_ns,json=slowWriteNs,proto3" json:"slow_write_ns,omitempty"`
+	SlowWriteNs int64 `protobuf:"varint,113,opt,name=slow_write_ns,json=slowWriteNs,proto3" json:"slow_write_ns,omitempty"`
+	// Empty unless the node sees a split brain.
+	SplitBrain    []*SplitBrain `protobuf:"bytes,120,rep,name=split_brain,json=splitBrain,proto3" json:"split_brain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9294,6 +9296,76 @@ func (x *Status) GetSlowWriteNs() int64 {
 	return 0
 }
 
+func (x *Status) GetSplitBrain() []*SplitBrain {
+	if x != nil {
+		return x.SplitBrain
+	}
+	return nil
+}
+
+// SplitBrain says that a node does not share the history of the node that reports it. See "Split brain" in docs/repair.md.
+type SplitBrain struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "diverged_replica", "copied_disk" or "rival_cluster".
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	// A sentence for operators.
+	Detail        string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SplitBrain) Reset() {
+	*x = SplitBrain{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SplitBrain) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SplitBrain) ProtoMessage() {}
+
+func (x *SplitBrain) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SplitBrain.ProtoReflect.Descriptor instead.
+func (*SplitBrain) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+}
+
+func (x *SplitBrain) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *SplitBrain) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *SplitBrain) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
 // Distance is the latency to another node.
 type Distance struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -9306,7 +9378,7 @@ type Distance struct {
 
 func (x *Distance) Reset() {
 	*x = Distance{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9318,7 +9390,7 @@ func (x *Distance) String() string {
 func (*Distance) ProtoMessage() {}
 
 func (x *Distance) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9331,7 +9403,7 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distance.ProtoReflect.Descriptor instead.
 func (*Distance) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Distance) GetNode() string {
@@ -9367,7 +9439,7 @@ type Certificates struct {
 
 func (x *Certificates) Reset() {
 	*x = Certificates{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9379,7 +9451,7 @@ func (x *Certificates) String() string {
 func (*Certificates) ProtoMessage() {}
 
 func (x *Certificates) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9392,7 +9464,7 @@ func (x *Certificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificates.ProtoReflect.Descriptor instead.
 func (*Certificates) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Certificates) GetNotAfterS() int64 {
@@ -9447,7 +9519,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9459,7 +9531,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9472,7 +9544,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Authority) GetId() string {
@@ -9523,7 +9595,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9535,7 +9607,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9548,7 +9620,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ScheduledBackups) GetDirectory() string {
@@ -9610,7 +9682,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9622,7 +9694,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9635,7 +9707,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
 }
 
 type BackupFrame struct {
@@ -9652,7 +9724,7 @@ type BackupFrame struct {
 
 func (x *BackupFrame) Reset() {
 	*x = BackupFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9664,7 +9736,7 @@ func (x *BackupFrame) String() string {
 func (*BackupFrame) ProtoMessage() {}
 
 func (x *BackupFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9677,7 +9749,7 @@ func (x *BackupFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupFrame.ProtoReflect.Descriptor instead.
 func (*BackupFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *BackupFrame) GetBody() isBackupFrame_Body {
@@ -9749,7 +9821,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9761,7 +9833,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9774,7 +9846,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *FollowRequest) GetSession() uint64 {
@@ -9805,7 +9877,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9817,7 +9889,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9830,7 +9902,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *FollowResponse) GetBody() isFollowResponse_Body {
@@ -9899,7 +9971,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9911,7 +9983,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9924,7 +9996,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -9943,7 +10015,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9955,7 +10027,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9968,7 +10040,7 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
@@ -9987,7 +10059,7 @@ type TakeOverSessionResponse struct {
 
 func (x *TakeOverSessionResponse) Reset() {
 	*x = TakeOverSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9999,7 +10071,7 @@ func (x *TakeOverSessionResponse) String() string {
 func (*TakeOverSessionResponse) ProtoMessage() {}
 
 func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10012,7 +10084,7 @@ func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOverSessionResponse.ProtoReflect.Descriptor instead.
 func (*TakeOverSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *TakeOverSessionResponse) GetSessionTakenOver() *SessionTakenOver {
@@ -10031,7 +10103,7 @@ type LeaveSessionResponse struct {
 
 func (x *LeaveSessionResponse) Reset() {
 	*x = LeaveSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10043,7 +10115,7 @@ func (x *LeaveSessionResponse) String() string {
 func (*LeaveSessionResponse) ProtoMessage() {}
 
 func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10056,7 +10128,7 @@ func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveSessionResponse.ProtoReflect.Descriptor instead.
 func (*LeaveSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *LeaveSessionResponse) GetDone() *Done {
@@ -10075,7 +10147,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10087,7 +10159,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10100,7 +10172,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -10119,7 +10191,7 @@ type SendHeartbeatsResponse struct {
 
 func (x *SendHeartbeatsResponse) Reset() {
 	*x = SendHeartbeatsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10131,7 +10203,7 @@ func (x *SendHeartbeatsResponse) String() string {
 func (*SendHeartbeatsResponse) ProtoMessage() {}
 
 func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10144,7 +10216,7 @@ func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
 func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
@@ -10163,7 +10235,7 @@ type ShortenTTLResponse struct {
 
 func (x *ShortenTTLResponse) Reset() {
 	*x = ShortenTTLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10175,7 +10247,7 @@ func (x *ShortenTTLResponse) String() string {
 func (*ShortenTTLResponse) ProtoMessage() {}
 
 func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10188,7 +10260,7 @@ func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShortenTTLResponse.ProtoReflect.Descriptor instead.
 func (*ShortenTTLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ShortenTTLResponse) GetDone() *Done {
@@ -10207,7 +10279,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10219,7 +10291,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10232,7 +10304,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -10251,7 +10323,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10263,7 +10335,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10276,7 +10348,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -10299,7 +10371,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10311,7 +10383,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10324,7 +10396,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -10381,7 +10453,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10393,7 +10465,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10406,7 +10478,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -10459,7 +10531,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10471,7 +10543,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10484,7 +10556,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ExtendResponse) GetGranted() *Granted {
@@ -10503,7 +10575,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10515,7 +10587,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10528,7 +10600,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -10547,7 +10619,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10559,7 +10631,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10572,7 +10644,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -10591,7 +10663,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10603,7 +10675,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10616,7 +10688,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -10635,7 +10707,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10647,7 +10719,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10660,7 +10732,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -10679,7 +10751,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10691,7 +10763,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10704,7 +10776,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -10723,7 +10795,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10735,7 +10807,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10748,7 +10820,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -10767,7 +10839,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10779,7 +10851,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10792,7 +10864,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -10811,7 +10883,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10823,7 +10895,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10836,7 +10908,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -10855,7 +10927,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10867,7 +10939,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10880,7 +10952,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -10899,7 +10971,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10911,7 +10983,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10924,7 +10996,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -10943,7 +11015,7 @@ type ListLeftoversResponse struct {
 
 func (x *ListLeftoversResponse) Reset() {
 	*x = ListLeftoversResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10955,7 +11027,7 @@ func (x *ListLeftoversResponse) String() string {
 func (*ListLeftoversResponse) ProtoMessage() {}
 
 func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10968,7 +11040,7 @@ func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftoversResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftoversResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ListLeftoversResponse) GetLeftoverList() *LeftoverList {
@@ -10987,7 +11059,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10999,7 +11071,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11012,7 +11084,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -11031,7 +11103,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11043,7 +11115,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11056,7 +11128,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -11075,7 +11147,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11087,7 +11159,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11100,7 +11172,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -11119,7 +11191,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11131,7 +11203,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11144,7 +11216,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -11163,7 +11235,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11175,7 +11247,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11188,7 +11260,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -11207,7 +11279,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11219,7 +11291,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11232,7 +11304,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -11251,7 +11323,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11263,7 +11335,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11276,7 +11348,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -11295,7 +11367,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11307,7 +11379,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11320,7 +11392,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -11340,7 +11412,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11352,7 +11424,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12085,7 +12157,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x12\x12\n" +
 	"\x04lost\x18\x06 \x01(\x04R\x04lost\x12\x19\n" +
 	"\bsince_ns\x18\a \x01(\x03R\asinceNs\"\v\n" +
-	"\tGetStatus\"\xcd\t\n" +
+	"\tGetStatus\"\x87\n" +
+	"\n" +
 	"\x06Status\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -12128,9 +12201,16 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\flog_clock_ns\x18o \x01(\x03R\n" +
 	"logClockNs\x12\x16\n" +
 	"\x06leases\x18p \x01(\x04R\x06leases\x12\"\n" +
-	"\rslow_write_ns\x18q \x01(\x03R\vslowWriteNsB\f\n" +
+	"\rslow_write_ns\x18q \x01(\x03R\vslowWriteNs\x128\n" +
+	"\vsplit_brain\x18x \x03(\v2\x17.lockstep.v1.SplitBrainR\n" +
+	"splitBrainB\f\n" +
 	"\n" +
-	"_disk_free\"B\n" +
+	"_disk_free\"L\n" +
+	"\n" +
+	"SplitBrain\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x16\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\"B\n" +
 	"\bDistance\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\"\n" +
 	"\rround_trip_ns\x18\x02 \x01(\x03R\vroundTripNs\"\xb3\x01\n" +
@@ -12298,7 +12378,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 140)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 141)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                      // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
@@ -12407,64 +12487,65 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*HistoryGap)(nil),              // 104: lockstep.v1.HistoryGap
 	(*GetStatus)(nil),               // 105: lockstep.v1.GetStatus
 	(*Status)(nil),                  // 106: lockstep.v1.Status
-	(*Distance)(nil),                // 107: lockstep.v1.Distance
-	(*Certificates)(nil),            // 108: lockstep.v1.Certificates
-	(*Authority)(nil),               // 109: lockstep.v1.Authority
-	(*ScheduledBackups)(nil),        // 110: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),           // 111: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),             // 112: lockstep.v1.BackupFrame
-	(*FollowRequest)(nil),           // 113: lockstep.v1.FollowRequest
-	(*FollowResponse)(nil),          // 114: lockstep.v1.FollowResponse
-	(*OpenSessionResponse)(nil),     // 115: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),     // 116: lockstep.v1.BindSessionResponse
-	(*TakeOverSessionResponse)(nil), // 117: lockstep.v1.TakeOverSessionResponse
-	(*LeaveSessionResponse)(nil),    // 118: lockstep.v1.LeaveSessionResponse
-	(*EndSessionResponse)(nil),      // 119: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil),  // 120: lockstep.v1.SendHeartbeatsResponse
-	(*ShortenTTLResponse)(nil),      // 121: lockstep.v1.ShortenTTLResponse
-	(*GetSessionResponse)(nil),      // 122: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),    // 123: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),         // 124: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),         // 125: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),          // 126: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),         // 127: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),          // 128: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),        // 129: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),        // 130: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),          // 131: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil),  // 132: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),        // 133: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),       // 134: lockstep.v1.ListRulesResponse
-	(*ListLocksResponse)(nil),       // 135: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),     // 136: lockstep.v1.ListWaitersResponse
-	(*ListLeftoversResponse)(nil),   // 137: lockstep.v1.ListLeftoversResponse
-	(*ListDeadlocksResponse)(nil),   // 138: lockstep.v1.ListDeadlocksResponse
-	(*ExplainResponse)(nil),         // 139: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 140: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 141: lockstep.v1.GetStatusResponse
-	(*ListMembersResponse)(nil),     // 142: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 143: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 144: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 145: lockstep.v1.SetACLResponse
-	(*OpenSession_Outer)(nil),       // 146: lockstep.v1.OpenSession.Outer
-	(*Member)(nil),                  // 147: lockstep.v1.Member
-	(*Problem)(nil),                 // 148: lockstep.v1.Problem
-	(*Refusal)(nil),                 // 149: lockstep.v1.Refusal
-	(*Position)(nil),                // 150: lockstep.v1.Position
-	(Mode)(0),                       // 151: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 152: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 153: lockstep.v1.Grant
-	(KeyAction)(0),                  // 154: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),             // 155: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 156: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 157: lockstep.v1.WaitOutcome
-	(*Event)(nil),                   // 158: lockstep.v1.Event
-	(*Lock)(nil),                    // 159: lockstep.v1.Lock
-	(Policy)(0),                     // 160: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 161: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 162: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 163: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 164: lockstep.v1.LockDelay
+	(*SplitBrain)(nil),              // 107: lockstep.v1.SplitBrain
+	(*Distance)(nil),                // 108: lockstep.v1.Distance
+	(*Certificates)(nil),            // 109: lockstep.v1.Certificates
+	(*Authority)(nil),               // 110: lockstep.v1.Authority
+	(*ScheduledBackups)(nil),        // 111: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),           // 112: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),             // 113: lockstep.v1.BackupFrame
+	(*FollowRequest)(nil),           // 114: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),          // 115: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),     // 116: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),     // 117: lockstep.v1.BindSessionResponse
+	(*TakeOverSessionResponse)(nil), // 118: lockstep.v1.TakeOverSessionResponse
+	(*LeaveSessionResponse)(nil),    // 119: lockstep.v1.LeaveSessionResponse
+	(*EndSessionResponse)(nil),      // 120: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil),  // 121: lockstep.v1.SendHeartbeatsResponse
+	(*ShortenTTLResponse)(nil),      // 122: lockstep.v1.ShortenTTLResponse
+	(*GetSessionResponse)(nil),      // 123: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),    // 124: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),         // 125: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),         // 126: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),          // 127: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),         // 128: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),          // 129: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),        // 130: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),        // 131: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),          // 132: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil),  // 133: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),        // 134: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),       // 135: lockstep.v1.ListRulesResponse
+	(*ListLocksResponse)(nil),       // 136: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),     // 137: lockstep.v1.ListWaitersResponse
+	(*ListLeftoversResponse)(nil),   // 138: lockstep.v1.ListLeftoversResponse
+	(*ListDeadlocksResponse)(nil),   // 139: lockstep.v1.ListDeadlocksResponse
+	(*ExplainResponse)(nil),         // 140: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 141: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 142: lockstep.v1.GetStatusResponse
+	(*ListMembersResponse)(nil),     // 143: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 144: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 145: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 146: lockstep.v1.SetACLResponse
+	(*OpenSession_Outer)(nil),       // 147: lockstep.v1.OpenSession.Outer
+	(*Member)(nil),                  // 148: lockstep.v1.Member
+	(*Problem)(nil),                 // 149: lockstep.v1.Problem
+	(*Refusal)(nil),                 // 150: lockstep.v1.Refusal
+	(*Position)(nil),                // 151: lockstep.v1.Position
+	(Mode)(0),                       // 152: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 153: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 154: lockstep.v1.Grant
+	(KeyAction)(0),                  // 155: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),             // 156: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 157: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 158: lockstep.v1.WaitOutcome
+	(*Event)(nil),                   // 159: lockstep.v1.Event
+	(*Lock)(nil),                    // 160: lockstep.v1.Lock
+	(Policy)(0),                     // 161: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 162: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 163: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 164: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 165: lockstep.v1.LockDelay
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -12472,9 +12553,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	9,   // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	10,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	147, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	147, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	148, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	148, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	148, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	149, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	8,   // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	15,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	17,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -12513,8 +12594,8 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	34,  // 43: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
 	35,  // 44: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
 	39,  // 45: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	148, // 46: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	149, // 47: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
+	149, // 46: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	150, // 47: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
 	16,  // 48: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
 	18,  // 49: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
 	20,  // 50: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
@@ -12543,104 +12624,104 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	41,  // 73: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
 	37,  // 74: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
 	40,  // 75: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	150, // 76: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	146, // 77: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	150, // 78: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	150, // 79: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	150, // 80: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
+	151, // 76: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	147, // 77: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	151, // 78: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	151, // 79: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	151, // 80: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
 	14,  // 81: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
 	14,  // 82: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	150, // 83: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	151, // 83: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
 	14,  // 84: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	151, // 85: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	152, // 86: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	153, // 87: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	153, // 88: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	150, // 89: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	150, // 90: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	152, // 85: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	153, // 86: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	154, // 87: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	154, // 88: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	151, // 89: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	151, // 90: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
 	14,  // 91: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	150, // 92: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	151, // 92: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
 	14,  // 93: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	151, // 94: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	152, // 94: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
 	14,  // 95: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	151, // 96: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	152, // 97: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	152, // 96: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	153, // 97: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
 	36,  // 98: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	154, // 99: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	155, // 99: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
 	38,  // 100: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	150, // 101: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	153, // 102: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	153, // 103: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	150, // 104: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	151, // 101: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	154, // 102: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	154, // 103: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	151, // 104: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
 	14,  // 105: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	150, // 106: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	151, // 106: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
 	14,  // 107: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	150, // 108: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	151, // 108: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
 	14,  // 109: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
 	14,  // 110: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
 	14,  // 111: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
 	2,   // 112: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	153, // 113: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	153, // 114: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	150, // 115: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	155, // 116: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	154, // 113: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	154, // 114: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	151, // 115: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	156, // 116: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
 	52,  // 117: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	156, // 118: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	157, // 119: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	150, // 120: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	157, // 118: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	158, // 119: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	151, // 120: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
 	13,  // 121: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
-	153, // 122: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	153, // 123: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	150, // 124: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	154, // 122: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	154, // 123: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	151, // 124: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
 	56,  // 125: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
 	58,  // 126: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
 	3,   // 127: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	150, // 128: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	151, // 128: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
 	60,  // 129: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
 	61,  // 130: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	150, // 131: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	151, // 131: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
 	63,  // 132: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
 	71,  // 133: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
 	64,  // 134: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
 	65,  // 135: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	150, // 136: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	158, // 137: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	150, // 138: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	151, // 136: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	159, // 137: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	151, // 138: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
 	4,   // 139: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	150, // 140: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	158, // 141: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	150, // 142: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	151, // 140: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	159, // 141: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	151, // 142: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
 	69,  // 143: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
 	67,  // 144: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	159, // 145: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	160, // 145: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
 	68,  // 146: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
 	67,  // 147: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	155, // 148: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	156, // 148: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
 	68,  // 149: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
 	67,  // 150: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	156, // 151: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	157, // 151: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
 	68,  // 152: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
 	14,  // 153: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	160, // 154: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	161, // 155: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	161, // 154: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	162, // 155: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
 	67,  // 156: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	162, // 157: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	163, // 157: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
 	68,  // 158: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
 	67,  // 159: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	163, // 160: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	164, // 160: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
 	68,  // 161: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
 	67,  // 162: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	159, // 163: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	162, // 164: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	160, // 163: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	163, // 164: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
 	83,  // 165: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	155, // 166: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	156, // 166: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
 	68,  // 167: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	156, // 168: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	157, // 168: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
 	84,  // 169: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
-	151, // 170: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
-	153, // 171: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
-	164, // 172: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
-	156, // 173: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
+	152, // 170: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
+	154, // 171: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
+	165, // 172: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
+	157, // 173: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
 	67,  // 174: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
 	91,  // 175: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
 	92,  // 176: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
@@ -12658,130 +12739,131 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	94,  // 188: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
 	6,   // 189: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
 	99,  // 190: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	147, // 191: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	148, // 191: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
 	101, // 192: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
 	101, // 193: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
 	104, // 194: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
 	103, // 195: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
 	101, // 196: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
 	101, // 197: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	147, // 198: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	147, // 199: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	150, // 200: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	110, // 201: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	108, // 202: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	107, // 203: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	109, // 204: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
-	148, // 205: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	51,  // 206: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	66,  // 207: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	13,  // 208: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
-	16,  // 209: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	18,  // 210: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	20,  // 211: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	23,  // 212: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
-	23,  // 213: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	57,  // 214: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	23,  // 215: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
-	51,  // 216: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	73,  // 217: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	25,  // 218: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 219: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	25,  // 220: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 221: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	25,  // 222: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 223: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	49,  // 224: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	54,  // 225: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	43,  // 226: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	45,  // 227: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	23,  // 228: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	23,  // 229: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	78,  // 230: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	71,  // 231: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	75,  // 232: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	89,  // 233: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	80,  // 234: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	82,  // 235: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	102, // 236: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	106, // 237: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	98,  // 238: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	98,  // 239: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	86,  // 240: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	23,  // 241: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	15,  // 242: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	17,  // 243: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	19,  // 244: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
-	21,  // 245: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
-	22,  // 246: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	55,  // 247: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	47,  // 248: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
-	50,  // 249: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	72,  // 250: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	113, // 251: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	24,  // 252: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	29,  // 253: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	30,  // 254: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	27,  // 255: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	48,  // 256: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	53,  // 257: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	42,  // 258: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	44,  // 259: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	46,  // 260: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	76,  // 261: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	77,  // 262: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	70,  // 263: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	74,  // 264: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	88,  // 265: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	79,  // 266: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	81,  // 267: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	100, // 268: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	60,  // 269: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
-	105, // 270: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	96,  // 271: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	97,  // 272: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	85,  // 273: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	95,  // 274: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	111, // 275: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	115, // 276: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	116, // 277: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	117, // 278: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
-	118, // 279: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
-	119, // 280: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	120, // 281: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	121, // 282: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
-	122, // 283: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	123, // 284: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	114, // 285: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	124, // 286: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	125, // 287: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	126, // 288: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	127, // 289: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	128, // 290: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	129, // 291: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	130, // 292: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	131, // 293: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	132, // 294: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	133, // 295: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	134, // 296: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	135, // 297: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	136, // 298: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	137, // 299: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	138, // 300: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	139, // 301: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	140, // 302: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	62,  // 303: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	141, // 304: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	142, // 305: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	143, // 306: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	144, // 307: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	145, // 308: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	112, // 309: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	276, // [276:310] is the sub-list for method output_type
-	242, // [242:276] is the sub-list for method input_type
-	242, // [242:242] is the sub-list for extension type_name
-	242, // [242:242] is the sub-list for extension extendee
-	0,   // [0:242] is the sub-list for field type_name
+	148, // 198: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	148, // 199: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	151, // 200: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	111, // 201: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	109, // 202: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	108, // 203: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	107, // 204: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	110, // 205: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
+	149, // 206: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	51,  // 207: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	66,  // 208: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	13,  // 209: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
+	16,  // 210: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	18,  // 211: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	20,  // 212: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	23,  // 213: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
+	23,  // 214: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	57,  // 215: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	23,  // 216: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
+	51,  // 217: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	73,  // 218: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	25,  // 219: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 220: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	25,  // 221: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 222: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	25,  // 223: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 224: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	49,  // 225: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	54,  // 226: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	43,  // 227: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	45,  // 228: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	23,  // 229: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	23,  // 230: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	78,  // 231: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	71,  // 232: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	75,  // 233: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	89,  // 234: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	80,  // 235: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	82,  // 236: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	102, // 237: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	106, // 238: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	98,  // 239: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	98,  // 240: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	86,  // 241: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	23,  // 242: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	15,  // 243: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	17,  // 244: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	19,  // 245: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
+	21,  // 246: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
+	22,  // 247: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	55,  // 248: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	47,  // 249: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
+	50,  // 250: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	72,  // 251: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	114, // 252: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	24,  // 253: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	29,  // 254: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	30,  // 255: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	27,  // 256: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	48,  // 257: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	53,  // 258: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	42,  // 259: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	44,  // 260: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	46,  // 261: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	76,  // 262: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	77,  // 263: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	70,  // 264: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	74,  // 265: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	88,  // 266: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	79,  // 267: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	81,  // 268: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	100, // 269: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	60,  // 270: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
+	105, // 271: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	96,  // 272: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	97,  // 273: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	85,  // 274: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	95,  // 275: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	112, // 276: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	116, // 277: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	117, // 278: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	118, // 279: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
+	119, // 280: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
+	120, // 281: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	121, // 282: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	122, // 283: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
+	123, // 284: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	124, // 285: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	115, // 286: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	125, // 287: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	126, // 288: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	127, // 289: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	128, // 290: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	129, // 291: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	130, // 292: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	131, // 293: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	132, // 294: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	133, // 295: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	134, // 296: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	135, // 297: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	136, // 298: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	137, // 299: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	138, // 300: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	139, // 301: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	140, // 302: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	141, // 303: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	62,  // 304: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	142, // 305: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	143, // 306: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	144, // 307: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	145, // 308: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	146, // 309: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	113, // 310: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	277, // [277:311] is the sub-list for method output_type
+	243, // [243:277] is the sub-list for method input_type
+	243, // [243:243] is the sub-list for extension type_name
+	243, // [243:243] is the sub-list for extension extendee
+	0,   // [0:243] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -12876,21 +12958,21 @@ func file_lockstep_v1_client_proto_init() {
 	file_lockstep_v1_client_proto_msgTypes[60].OneofWrappers = []any{}
 	file_lockstep_v1_client_proto_msgTypes[69].OneofWrappers = []any{}
 	file_lockstep_v1_client_proto_msgTypes[99].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[105].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[106].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[107].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[108].OneofWrappers = []any{
 		(*FollowResponse_SessionState)(nil),
 		(*FollowResponse_SessionEvents)(nil),
 		(*FollowResponse_Answer)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[117].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[118].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[118].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[119].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -12900,7 +12982,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   140,
+			NumMessages:   141,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -506,6 +506,7 @@ func (x *ReadIndexReply) GetIndex() uint64 {
 }
 
 // AbilitiesRequest asks what a node supports. A leader asks all members before it raises the cluster version.
+// All members also ask each other every few seconds, to compare their digests.
 type AbilitiesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -547,7 +548,9 @@ type AbilitiesReply struct {
 	// The highest cluster version that the node supports.
 	MaxClusterVersion uint32 `protobuf:"varint,1,opt,name=max_cluster_version,json=maxClusterVersion,proto3" json:"max_cluster_version,omitempty"`
 	// The certificate that the node uses for new connections. Not set if its network has none.
-	Certificates  *Certificates `protobuf:"bytes,2,opt,name=certificates,proto3" json:"certificates,omitempty"`
+	Certificates *Certificates `protobuf:"bytes,2,opt,name=certificates,proto3" json:"certificates,omitempty"`
+	// Not set in the first seconds after a start.
+	Digests       *Digests `protobuf:"bytes,3,opt,name=digests,proto3" json:"digests,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -596,6 +599,120 @@ func (x *AbilitiesReply) GetCertificates() *Certificates {
 	return nil
 }
 
+func (x *AbilitiesReply) GetDigests() *Digests {
+	if x != nil {
+		return x.Digests
+	}
+	return nil
+}
+
+// Digests are the digests of a replica's recent states.
+type Digests struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Digests of different formats cannot be compared.
+	Format        uint32    `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Digests       []*Digest `protobuf:"bytes,2,rep,name=digests,proto3" json:"digests,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Digests) Reset() {
+	*x = Digests{}
+	mi := &file_lockstep_v1_node_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Digests) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Digests) ProtoMessage() {}
+
+func (x *Digests) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_node_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Digests.ProtoReflect.Descriptor instead.
+func (*Digests) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_node_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Digests) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *Digests) GetDigests() []*Digest {
+	if x != nil {
+		return x.Digests
+	}
+	return nil
+}
+
+// Digest is the digest of the state after the log entry at index.
+type Digest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	Sum           uint64                 `protobuf:"fixed64,2,opt,name=sum,proto3" json:"sum,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Digest) Reset() {
+	*x = Digest{}
+	mi := &file_lockstep_v1_node_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Digest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Digest) ProtoMessage() {}
+
+func (x *Digest) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_node_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Digest.ProtoReflect.Descriptor instead.
+func (*Digest) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_node_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Digest) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *Digest) GetSum() uint64 {
+	if x != nil {
+		return x.Sum
+	}
+	return 0
+}
+
 // ViewRequest asks a node how it sees the leader. Followers send it to find out early that the leader is
 // dead.
 type ViewRequest struct {
@@ -606,7 +723,7 @@ type ViewRequest struct {
 
 func (x *ViewRequest) Reset() {
 	*x = ViewRequest{}
-	mi := &file_lockstep_v1_node_proto_msgTypes[8]
+	mi := &file_lockstep_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -618,7 +735,7 @@ func (x *ViewRequest) String() string {
 func (*ViewRequest) ProtoMessage() {}
 
 func (x *ViewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_node_proto_msgTypes[8]
+	mi := &file_lockstep_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -631,7 +748,7 @@ func (x *ViewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewRequest.ProtoReflect.Descriptor instead.
 func (*ViewRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 type ViewReply struct {
@@ -653,7 +770,7 @@ type ViewReply struct {
 
 func (x *ViewReply) Reset() {
 	*x = ViewReply{}
-	mi := &file_lockstep_v1_node_proto_msgTypes[9]
+	mi := &file_lockstep_v1_node_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -665,7 +782,7 @@ func (x *ViewReply) String() string {
 func (*ViewReply) ProtoMessage() {}
 
 func (x *ViewReply) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_node_proto_msgTypes[9]
+	mi := &file_lockstep_v1_node_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -678,7 +795,7 @@ func (x *ViewReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewReply.ProtoReflect.Descriptor instead.
 func (*ViewReply) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_node_proto_rawDescGZIP(), []int{9}
+	return file_lockstep_v1_node_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ViewReply) GetTerm() uint64 {
@@ -756,10 +873,17 @@ const file_lockstep_v1_node_proto_rawDesc = "" +
 	"\x10ReadIndexRequest\"&\n" +
 	"\x0eReadIndexReply\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"\x12\n" +
-	"\x10AbilitiesRequest\"\x7f\n" +
+	"\x10AbilitiesRequest\"\xaf\x01\n" +
 	"\x0eAbilitiesReply\x12.\n" +
 	"\x13max_cluster_version\x18\x01 \x01(\rR\x11maxClusterVersion\x12=\n" +
-	"\fcertificates\x18\x02 \x01(\v2\x19.lockstep.v1.CertificatesR\fcertificates\"\r\n" +
+	"\fcertificates\x18\x02 \x01(\v2\x19.lockstep.v1.CertificatesR\fcertificates\x12.\n" +
+	"\adigests\x18\x03 \x01(\v2\x14.lockstep.v1.DigestsR\adigests\"P\n" +
+	"\aDigests\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\x12-\n" +
+	"\adigests\x18\x02 \x03(\v2\x13.lockstep.v1.DigestR\adigests\"0\n" +
+	"\x06Digest\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x10\n" +
+	"\x03sum\x18\x02 \x01(\x06R\x03sum\"\r\n" +
 	"\vViewRequest\"\xba\x01\n" +
 	"\tViewReply\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
@@ -782,7 +906,7 @@ func file_lockstep_v1_node_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_node_proto_rawDescData
 }
 
-var file_lockstep_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_lockstep_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_lockstep_v1_node_proto_goTypes = []any{
 	(*PeerRequest)(nil),      // 0: lockstep.v1.PeerRequest
 	(*PeerReply)(nil),        // 1: lockstep.v1.PeerReply
@@ -792,31 +916,35 @@ var file_lockstep_v1_node_proto_goTypes = []any{
 	(*ReadIndexReply)(nil),   // 5: lockstep.v1.ReadIndexReply
 	(*AbilitiesRequest)(nil), // 6: lockstep.v1.AbilitiesRequest
 	(*AbilitiesReply)(nil),   // 7: lockstep.v1.AbilitiesReply
-	(*ViewRequest)(nil),      // 8: lockstep.v1.ViewRequest
-	(*ViewReply)(nil),        // 9: lockstep.v1.ViewReply
-	(*ListHistory)(nil),      // 10: lockstep.v1.ListHistory
-	(*Problem)(nil),          // 11: lockstep.v1.Problem
-	(*History)(nil),          // 12: lockstep.v1.History
-	(*Certificates)(nil),     // 13: lockstep.v1.Certificates
+	(*Digests)(nil),          // 8: lockstep.v1.Digests
+	(*Digest)(nil),           // 9: lockstep.v1.Digest
+	(*ViewRequest)(nil),      // 10: lockstep.v1.ViewRequest
+	(*ViewReply)(nil),        // 11: lockstep.v1.ViewReply
+	(*ListHistory)(nil),      // 12: lockstep.v1.ListHistory
+	(*Problem)(nil),          // 13: lockstep.v1.Problem
+	(*History)(nil),          // 14: lockstep.v1.History
+	(*Certificates)(nil),     // 15: lockstep.v1.Certificates
 }
 var file_lockstep_v1_node_proto_depIdxs = []int32{
 	2,  // 0: lockstep.v1.PeerRequest.confirm:type_name -> lockstep.v1.ConfirmRequest
 	4,  // 1: lockstep.v1.PeerRequest.read_index:type_name -> lockstep.v1.ReadIndexRequest
-	8,  // 2: lockstep.v1.PeerRequest.view:type_name -> lockstep.v1.ViewRequest
-	10, // 3: lockstep.v1.PeerRequest.history:type_name -> lockstep.v1.ListHistory
+	10, // 2: lockstep.v1.PeerRequest.view:type_name -> lockstep.v1.ViewRequest
+	12, // 3: lockstep.v1.PeerRequest.history:type_name -> lockstep.v1.ListHistory
 	6,  // 4: lockstep.v1.PeerRequest.abilities:type_name -> lockstep.v1.AbilitiesRequest
 	3,  // 5: lockstep.v1.PeerReply.confirm:type_name -> lockstep.v1.ConfirmReply
 	5,  // 6: lockstep.v1.PeerReply.read_index:type_name -> lockstep.v1.ReadIndexReply
-	11, // 7: lockstep.v1.PeerReply.problem:type_name -> lockstep.v1.Problem
-	9,  // 8: lockstep.v1.PeerReply.view:type_name -> lockstep.v1.ViewReply
-	12, // 9: lockstep.v1.PeerReply.history:type_name -> lockstep.v1.History
+	13, // 7: lockstep.v1.PeerReply.problem:type_name -> lockstep.v1.Problem
+	11, // 8: lockstep.v1.PeerReply.view:type_name -> lockstep.v1.ViewReply
+	14, // 9: lockstep.v1.PeerReply.history:type_name -> lockstep.v1.History
 	7,  // 10: lockstep.v1.PeerReply.abilities:type_name -> lockstep.v1.AbilitiesReply
-	13, // 11: lockstep.v1.AbilitiesReply.certificates:type_name -> lockstep.v1.Certificates
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	15, // 11: lockstep.v1.AbilitiesReply.certificates:type_name -> lockstep.v1.Certificates
+	8,  // 12: lockstep.v1.AbilitiesReply.digests:type_name -> lockstep.v1.Digests
+	9,  // 13: lockstep.v1.Digests.digests:type_name -> lockstep.v1.Digest
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_node_proto_init() }
@@ -847,7 +975,7 @@ func file_lockstep_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_node_proto_rawDesc), len(file_lockstep_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -14,10 +14,6 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-// DigestEvery is the number of entries between two recorded digests of the state. Digests are
-// compared between replicas.
-const DigestEvery = 1024
-
 // Applied is an entry and its results. It is shared and must not be modified.
 type Applied struct {
 	Entry   engine.Entry
@@ -52,12 +48,6 @@ type Sink interface {
 	Restored(e *engine.Engine)
 }
 
-// Digest is the digest of the state at an index.
-type Digest struct {
-	Index uint64
-	Sum   uint64
-}
-
 // Replica guards an engine with a lock. All methods may be called from any goroutine.
 type Replica struct {
 	cfg    engine.Config
@@ -72,7 +62,7 @@ type Replica struct {
 	engine  *engine.Engine
 	sinks   []Sink
 	waiting indexOrder
-	digest  Digest
+	digests []Digest
 	clocks  Clocks
 	epoch   atomic.Uint64
 }
@@ -112,9 +102,11 @@ func (r *Replica) Apply(index, term uint64, data []byte) any {
 	}
 	applied := &Applied{Entry: entry, ProposedAt: r.proposedAt, Origins: r.origins}
 	r.mu.Lock()
+	before := r.engine.Time()
 	applied.Outcome = r.engine.Apply(applied.Entry)
 	applied.HandOffs = handOffs(applied.Outcome.Events)
-	r.noteDigest(index)
+	r.epoch.Store(r.engine.Epoch())
+	r.noteDigest(before)
 	r.clocks.Note(r.engine.Time(), r.proposedAt)
 	for _, s := range r.sinks {
 		s.Applied(r.engine, applied)
@@ -130,17 +122,10 @@ func (r *Replica) Apply(index, term uint64, data []byte) any {
 func (r *Replica) NoteConfiguration(index uint64) {
 	r.mu.Lock()
 	r.engine.NoteIndex(index)
-	r.noteDigest(index)
+	r.epoch.Store(r.engine.Epoch())
 	reached := r.waiting.upTo(index)
 	r.mu.Unlock()
 	call(reached)
-}
-
-func (r *Replica) noteDigest(index uint64) {
-	r.epoch.Store(r.engine.Epoch())
-	if index/DigestEvery != r.digest.Index/DigestEvery {
-		r.digest = Digest{Index: index, Sum: r.engine.Digest()}
-	}
 }
 
 // Snapshot implements raftwire.Machine.
@@ -160,7 +145,7 @@ func (r *Replica) Restore(index, term uint64, src io.Reader) error {
 	}
 	r.engine = restored
 	r.epoch.Store(restored.Epoch())
-	r.digest = Digest{Index: index, Sum: restored.Digest()}
+	r.digests = []Digest{r.currentDigest()}
 	for _, s := range r.sinks {
 		s.Restored(restored)
 	}
@@ -208,13 +193,6 @@ func (r *Replica) Index() uint64 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.engine.Index()
-}
-
-// Digest returns the last recorded digest.
-func (r *Replica) Digest() Digest {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	return r.digest
 }
 
 // WhenReached calls f once the engine has reached index. It calls f immediately if that is already

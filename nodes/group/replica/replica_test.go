@@ -28,10 +28,10 @@ func (s *sink) Applied(e *engine.Engine, a *replica.Applied) {
 }
 func (s *sink) Restored(e *engine.Engine) { s.restored = append(s.restored, e.Index()) }
 
-func newReplica(t *testing.T) (*replica.Replica, *sink) {
-	t.Helper()
-	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason string) { t.Error("halted: " + reason) })
-	require.NoError(t, err)
+func newReplica(tb testing.TB) (*replica.Replica, *sink) {
+	tb.Helper()
+	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason string) { tb.Error("halted: " + reason) })
+	require.NoError(tb, err)
 	s := &sink{}
 	r.Subscribe(s)
 	return r, s
@@ -105,15 +105,21 @@ func TestRestoreReplacesAndTells(t *testing.T) {
 	assert.Equal(t, uint64(2), to.Index(), "a torn snapshot changes nothing")
 }
 
-func TestDigestIsNotedEveryNow(t *testing.T) {
+func TestDigestsFollowLogTime(t *testing.T) {
 	r, _ := newReplica(t)
-	r.Apply(replica.DigestEvery-1, 3, tick(1))
 	assert.Zero(t, r.Digest())
-	r.Apply(replica.DigestEvery, 3, tick(2))
-	digest := r.Digest()
-	assert.EqualValues(t, replica.DigestEvery, digest.Index)
-	r.Apply(replica.DigestEvery+1, 3, tick(3))
-	assert.Equal(t, digest, r.Digest())
+	for index := uint64(1); index <= 101; index++ {
+		r.Apply(index, 3, tick(index*uint64(replica.DigestInterval)/4))
+	}
+	var want, got []uint64
+	for i := range uint64(replica.KeptDigests) {
+		want = append(want, 8+4*i)
+	}
+	for _, d := range r.Digests() {
+		got = append(got, d.Index)
+	}
+	assert.Equal(t, append(want, 101), got)
+	assert.EqualValues(t, 100, r.Digest().Index)
 }
 
 func TestBadBytesHaltTheNodeWithIndexAndDigest(t *testing.T) {

@@ -30,6 +30,7 @@ const (
 	ExitUsage         = 64
 	ExitRecord        = 65
 	ExitUnavailable   = 69
+	ExitSplitBrain    = 70
 	ExitSystem        = 71
 	ExitNotAcquired   = 75
 	ExitLost          = 76

@@ -27,6 +27,9 @@ func statusCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 most advanced one. The exit code is 69 if no leader has a quorum. A node that is slow or far away
 has four fifths of --timeout to answer.
 
+The exit code is 70 if a node sees a split brain: a replica whose state differs, a copied disk, or
+a rival cluster of the same name. "Split brain" in docs/repair.md says what to do.
+
 With --wait, the command returns when every member has joined and is up to date: after a start or a
 restore, and between two restarts. The exit code is 69 if that takes too long.
 
@@ -66,6 +69,9 @@ too far apart for their timeouts.`,
 			if err := render.WriteStatus(out.Stdout, *format, cluster); err != nil {
 				return err
 			}
+			if len(cluster.SplitBrain) > 0 {
+				return cli.ExitError(cli.ExitSplitBrain)
+			}
 			if !cluster.Quorum {
 				return cli.ExitError(cli.ExitUnavailable)
 			}
@@ -85,6 +91,9 @@ too far apart for their timeouts.`,
 // explainMoves marks unreachable nodes that are still connected to the leader, for example from a new address. The leader
 // itself may be unreachable from here, and answer through another node.
 func explainMoves(ctx context.Context, c *client.Client, cluster *render.Cluster) {
+	if len(cluster.SplitBrain) > 0 {
+		return // nodes may be unreachable because this client has met a rival cluster
+	}
 	hasQuorum := func(n render.Node) bool { return n.Status != nil && n.Status.Quorum }
 	if !slices.ContainsFunc(cluster.Nodes, hasQuorum) || !slices.ContainsFunc(cluster.Nodes, query.Silent) {
 		return

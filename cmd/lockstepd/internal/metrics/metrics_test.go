@@ -66,7 +66,7 @@ func TestMetricsOfALeader(t *testing.T) {
 		holder, waiter := c.Session(t), c.Session(t)
 		grant, err := holder.Lock("/jobs/a").Acquire(ctx)
 		require.NoError(t, err)
-		_, err = waiter.Lock("/jobs/a", client.WithWait(2*time.Second)).Acquire(ctx)
+		_, err = waiter.Locks([]client.LockRequest{{Path: "/jobs/a"}, {Path: "/jobs/b"}}, client.WithWait(2*time.Second)).Acquire(ctx)
 		require.ErrorIs(t, err, client.ErrTimeout)
 		released := make(chan error, 1)
 		time.AfterFunc(10*time.Second, func() { released <- grant.Release(ctx) })

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes"
+	"lockstep/nodes/splitbrain"
 )
 
 // reading is what one scrape has read from the node.
@@ -69,6 +71,11 @@ func (r *reading) report(metric func(name string, kind Kind, help string, labels
 	peers := metric("lockstep_peer_connected", Gauge, "1 while this node is connected to the other node, else 0", "peer")
 	for peer, connected := range s.Peers.Connected {
 		peers(number(connected), peer)
+	}
+	split := metric("lockstep_split_brain", Gauge,
+		"1 while this node sees a `diverged_replica`, `copied_disk` or `rival_cluster`, else 0", "kind")
+	for _, kind := range splitbrain.Kinds() {
+		split(number(slices.ContainsFunc(s.SplitBrain, func(f splitbrain.Finding) bool { return f.Kind == kind })), string(kind))
 	}
 	refused := metric("lockstep_streams_refused_total", Counter, "streams of clients and nodes that this node refused", "reason")
 	for code, n := range s.Peers.Refused {

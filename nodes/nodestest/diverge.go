@@ -1,0 +1,52 @@
+package nodestest
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/engine"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/replica"
+)
+
+// Diverge gives a stopped node the state that it would have if it had read a text in its log in upper case, as after a fault of
+// its memory. All checksums of its disk stay valid. The node must still have its whole log, and no snapshot.
+func Diverge(tb testing.TB, stores raftwire.Stores, text string) {
+	tb.Helper()
+	r, err := replica.New(engine.DefaultConfig(Epoch), logger(), func(reason string) { tb.Fatal(reason) })
+	require.NoError(tb, err)
+	machine := &misreader{Replica: r, text: []byte(text)}
+	end, err := raftwire.Replay(stores, machine)
+	require.NoError(tb, err)
+	require.True(tb, machine.misread, "the log does not contain %q", text)
+	var members raft.Log
+	require.NoError(tb, stores.Log.GetLog(machine.configuration, &members))
+	sink, err := stores.Snapshots.Create(
+		raft.SnapshotVersionMax, end.Index, end.Term, raft.DecodeConfiguration(members.Data), members.Index, nil)
+	require.NoError(tb, err)
+	require.NoError(tb, raftwire.WriteImage(sink, end.Index, end.Term, r.View()))
+	require.NoError(tb, sink.Close())
+}
+
+type misreader struct {
+	*replica.Replica
+	text    []byte
+	misread bool
+	// configuration is the index of the last entry with members.
+	configuration uint64
+}
+
+// Apply implements raftwire.Machine.
+func (m *misreader) Apply(index, term uint64, data []byte) any {
+	m.misread = m.misread || bytes.Contains(data, m.text)
+	return m.Replica.Apply(index, term, bytes.ReplaceAll(data, m.text, bytes.ToUpper(m.text)))
+}
+
+// NoteConfiguration implements raftwire.Machine.
+func (m *misreader) NoteConfiguration(index uint64) {
+	m.configuration = index
+	m.Replica.NoteConfiguration(index)
+}

@@ -1,0 +1,53 @@
+package nodes
+
+import (
+	"context"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/splitbrain"
+)
+
+// SplitBrain returns the replicas that differ from this one, and the copied disks and rival clusters that this node sees.
+func (n *Node) SplitBrain() []splitbrain.Finding { return n.splitBrain.Findings() }
+
+// compareReplicas compares this node's digests with those of the other members until ctx ends. Every member does so, and not
+// only the leader, so that operators can tell which replica differs from the rest.
+func (n *Node) compareReplicas(ctx context.Context, raft *raftwire.Raft) {
+	pace := poller{node: n}
+	for {
+		pace.sleep(ctx, splitbrain.Interval, nil /* changed */)
+		if ctx.Err() != nil {
+			return
+		}
+		members, disks := raft.Members(), map[string]string{}
+		for _, m := range members {
+			disks[m.Node] = m.Disk
+		}
+		n.splitBrain.NextRound(n.digests(), disks)
+		connected := n.peers.Stats().Connected
+		for _, m := range members {
+			if connected[m.Node] {
+				n.compareWith(m.Node)
+			}
+		}
+	}
+}
+
+func (n *Node) digests() *lockstepv1.Digests {
+	all := &lockstepv1.Digests{Format: engine.DigestFormat}
+	for _, d := range n.replica.Digests() {
+		all.Digests = append(all.Digests, &lockstepv1.Digest{Index: d.Index, Sum: d.Sum})
+	}
+	return all
+}
+
+func (n *Node) compareWith(node string) {
+	request := &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Abilities{Abilities: &lockstepv1.AbilitiesRequest{}}}
+	n.asker.Ask(node, request, func(reply *lockstepv1.PeerReply) {
+		if reply != nil {
+			n.splitBrain.Answered(node, reply.GetAbilities().GetDigests())
+		}
+	})
+}

@@ -1,0 +1,192 @@
+package splitbrain
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// Kind is a kind of split brain, as metrics and the status name it.
+type Kind string
+
+const (
+	// DivergedReplica: two members have different states at the same index.
+	DivergedReplica Kind = "diverged_replica"
+	// CopiedDisk: two processes run on copies of one disk, or a member has returned with an old copy.
+	CopiedDisk Kind = "copied_disk"
+	// RivalCluster: two clusters have the same name and certificate authority, and each has a leader.
+	RivalCluster Kind = "rival_cluster"
+)
+
+// Kinds returns all kinds.
+func Kinds() []Kind { return []Kind{DivergedReplica, CopiedDisk, RivalCluster} }
+
+const (
+	// Interval is the time between two calls of Monitor.NextRound.
+	Interval = 5 * time.Second
+	// confirmRounds is how many rounds after its first introduction a process must introduce itself again. A single introduction
+	// proves nothing, because it may arrive after its node has restarted. Refused processes retry about every second.
+	confirmRounds = 2
+	// keepRounds is how many rounds evidence lasts unless it is seen again.
+	keepRounds = 3
+	// maxPerNode bounds the evidence of one kind about one node, which may claim to be ever new processes.
+	maxPerNode = 4
+)
+
+// Finding is a split brain that this node sees.
+type Finding struct {
+	Kind Kind
+	// Node is the other node.
+	Node string
+	// Detail is a sentence for operators. It says nothing about locks.
+	Detail string
+}
+
+// evidence is a finding, or a suspicion until it is confirmed.
+type evidence struct {
+	Finding
+	// process is the process that has introduced itself, or 0 if the evidence needs no confirmation.
+	process uint64
+	// oldDisk is the ID of a disk that is an old copy. Its process halts at once, so this evidence does not expire.
+	oldDisk string
+	// first and last are the rounds in which the evidence was seen.
+	first, last int
+}
+
+func (e *evidence) confirmed() bool { return e.process == 0 || e.last-e.first >= confirmRounds }
+
+// Monitor holds what one node knows of split brains. All methods may be called from any goroutine. The callers must have
+// authenticated the nodes that they name.
+type Monitor struct {
+	node   string
+	logger *slog.Logger
+
+	mu       sync.Mutex
+	round    int
+	own      *lockstepv1.Digests
+	evidence []evidence
+}
+
+// New returns the Monitor of a node.
+func New(node string, logger *slog.Logger) *Monitor { return &Monitor{node: node, logger: logger} }
+
+// NextRound sets this node's digests, and forgets what is over. disks maps the members to the IDs of their disks.
+func (m *Monitor) NextRound(own *lockstepv1.Digests, disks map[string]string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.round++
+	m.own = own
+	m.evidence = slices.DeleteFunc(m.evidence, func(e evidence) bool {
+		if e.oldDisk != "" {
+			return disks[e.Node] != e.oldDisk
+		}
+		return m.round-e.last >= keepRounds
+	})
+}
+
+// Digests returns this node's digests, or nil before the first round. They must not be modified.
+func (m *Monitor) Digests() *lockstepv1.Digests {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.own
+}
+
+// Answered records that a member takes part, and compares its digests, which may be nil, with this node's.
+func (m *Monitor) Answered(node string, theirs *lockstepv1.Digests) {
+	index, equal := compare(m.Digests(), theirs)
+	if index != 0 && !equal {
+		detail := fmt.Sprintf("%s and %s have different states at log index %d", min(m.node, node), max(m.node, node), index)
+		m.note(evidence{Finding: Finding{DivergedReplica, node, detail}})
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.evidence = slices.DeleteFunc(m.evidence, func(e evidence) bool {
+		return e.Node == node && (e.oldDisk != "" || equal && e.Kind == DivergedReplica)
+	})
+}
+
+// compare returns the highest index for which both nodes have a digest, or 0, and whether these digests are equal.
+func compare(own, theirs *lockstepv1.Digests) (index uint64, equal bool) {
+	if own.GetFormat() != theirs.GetFormat() {
+		return 0, false
+	}
+	for _, a := range own.GetDigests() {
+		for _, b := range theirs.GetDigests() {
+			if a.GetIndex() == b.GetIndex() && a.GetIndex() > index {
+				index = a.GetIndex()
+				equal = a.GetSum() == b.GetSum()
+			}
+		}
+	}
+	return index, equal
+}
+
+// SecondProcess records that a process on a host claims a member's disk, while another one answers at the member's address.
+func (m *Monitor) SecondProcess(node string, process uint64, host string) {
+	detail := fmt.Sprintf("a second process, on %s, runs on a copy of the disk of %s", host, node)
+	m.note(evidence{Finding: Finding{CopiedDisk, node, detail}, process: process})
+}
+
+// OldCopy records that a member's disk lacks what the member has acknowledged. The finding lasts until the member takes part
+// again, or the disk is no longer a member's.
+func (m *Monitor) OldCopy(node, disk string) {
+	m.note(evidence{Finding: Finding{CopiedDisk, node, node + " was started on an old copy of its disk"}, oldDisk: disk})
+}
+
+// Rival records that a process belongs to another cluster of the same name, and that both clusters have a leader.
+func (m *Monitor) Rival(node string, intro *lockstepv1.Introduction) {
+	detail := fmt.Sprintf("%s belongs to another cluster of the same name, which has a leader, too (ID %.32q, epoch %d)",
+		node, intro.GetClusterId(), max(1, intro.GetEpoch()))
+	m.note(evidence{Finding: Finding{RivalCluster, node, detail}, process: intro.GetProcess()})
+}
+
+func (m *Monitor) note(e evidence) {
+	if m.add(e) {
+		m.logger.Error(`split brain: see "Split brain" in docs/repair.md`, "kind", e.Kind, "peer", e.Node, "reason", e.Detail)
+	}
+}
+
+// add adds or renews evidence, and reports whether it has just become a finding.
+func (m *Monitor) add(e evidence) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	e.first, e.last = m.round, m.round
+	similar := 0
+	for i, known := range m.evidence {
+		if known.Kind != e.Kind || known.Node != e.Node {
+			continue
+		}
+		if known.process == e.process {
+			e.first = known.first
+			m.evidence[i] = e
+			return e.confirmed() && !known.confirmed()
+		}
+		similar++
+	}
+	if similar == maxPerNode {
+		return false
+	}
+	m.evidence = append(m.evidence, e)
+	return e.confirmed()
+}
+
+// Findings returns what this node reports now, by kind and node.
+func (m *Monitor) Findings() []Finding {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var all []Finding
+	for _, e := range m.evidence {
+		if e.confirmed() {
+			all = append(all, e.Finding)
+		}
+	}
+	slices.SortFunc(all, func(a, b Finding) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Detail, b.Detail))
+	})
+	return slices.Compact(all)
+}
