@@ -45,7 +45,7 @@ func Parse(expression, zone string, now time.Time) (*Schedule, error) {
 	if strings.Contains(expression, "=") {
 		return nil, fmt.Errorf("%w: give the time zone separately", ErrSyntax)
 	}
-	parsed, err := cron.NewParser(dialect).WithMaxSearchYears(searchYears).Parse(strings.TrimSpace(expression))
+	parsed, err := cron.MustNewParser(dialect).WithMaxSearchYears(searchYears).Parse(strings.TrimSpace(expression))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w; want minute, hour, day, month and weekday, such as '0 2 * * *'", ErrSyntax, err)
 	}
