@@ -53,6 +53,9 @@ func Parse(expression, zone string, now time.Time) (*Schedule, error) {
 	if !is {
 		return nil, fmt.Errorf("%w: an interval has no fixed times; write them out, such as '*/5 * * * *'", ErrSyntax)
 	}
+	if spec.Second == 0 || spec.Minute == 0 || spec.Hour == 0 { // the parser accepts a lone comma, and a search would try each second
+		return nil, fmt.Errorf("%w: a field has no value", ErrSyntax)
+	}
 	s := &Schedule{spec: *spec}
 	s.spec.Location = location
 	if err := s.checkClockChanges(now); err != nil {

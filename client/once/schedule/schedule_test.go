@@ -20,6 +20,7 @@ func TestBadSchedules(t *testing.T) {
 	}{
 		{"", "UTC", schedule.ErrSyntax, ""},
 		{"61 * * * *", "UTC", schedule.ErrSyntax, ""},
+		{", * * * *", "UTC", schedule.ErrSyntax, "no value"},
 		{"@every 1h", "UTC", schedule.ErrSyntax, "interval"},
 		{"CRON_TZ=Asia/Tokyo 0 2 * * *", "UTC", schedule.ErrSyntax, "zone"},
 		{"@daily", "Local", schedule.ErrZone, ""},
