@@ -44,7 +44,7 @@ func (w *watcher) follow(ev Event) {
 	endGrant := func(token Token) {
 		w.grants = slices.DeleteFunc(w.grants, func(c claim) bool { return c.token == token })
 	}
-	switch ev.Kind { //nolint:exhaustive // the others change no claim
+	switch ev.Kind {
 	case EventQueued:
 		w.waits = append(w.waits, claim{ev.Path, ev.Session, ev.Mode, ev.Token, ev.Waiter})
 	case EventWaitEnded:

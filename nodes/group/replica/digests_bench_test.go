@@ -34,9 +34,9 @@ func BenchmarkDigests(b *testing.B) {
 					for i := range changed {
 						apply(&engine.ExtendLease{SecretHash: secret(i), Principal: "p", Hold: time.Hour})
 					}
-					began := time.Now()
+					began := b.Elapsed()
 					r.Digests()
-					spent += time.Since(began)
+					spent += b.Elapsed() - began
 				}
 				b.ReportMetric(float64(spent)/float64(b.N), "ns/digest")
 			})
