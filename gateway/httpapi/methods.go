@@ -69,13 +69,16 @@ func routeOf(m protoreflect.MethodDescriptor) route {
 	}
 	options := connect.WithHandlerOptions(readLimit(int(to.maxBytes)),
 		connect.WithCodec(codec("proto")), connect.WithCodec(codec("json")), connect.WithCodec(codec("json; charset=utf-8")))
+	if m.Name() != "Backup" { // a backup is compressed already
+		options = connect.WithHandlerOptions(options, compression())
+	}
 	if to.serverStreams {
 		stream := func(ctx context.Context, in *input, out *connect.ServerStream[output]) error {
 			c, request := callOf(ctx), requests.New().Interface()
 			if err := c.decode(in, request, to.maxBytes); err != nil {
 				return toConnectError(err)
 			}
-			return toConnectError(c.stream(ctx, request, func(m proto.Message) error { return out.Send(&output{m}) }))
+			return toConnectError(c.stream(ctx, request, func(m proto.Message) error { return out.Send(c.output(m)) }))
 		}
 		to.Handler = connect.NewServerStreamHandlerSimple(pathOf(m), stream, options)
 		return to
@@ -86,7 +89,7 @@ func routeOf(m protoreflect.MethodDescriptor) route {
 			return nil, toConnectError(err)
 		}
 		response, err := c.answer(ctx, request, responses)
-		return &output{response}, toConnectError(err)
+		return c.output(response), toConnectError(err)
 	}
 	to.Handler = connect.NewUnaryHandlerSimple(pathOf(m), unary, options)
 	return to

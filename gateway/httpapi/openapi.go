@@ -19,10 +19,18 @@ const openAPIPath = "/openapi.json"
 // object is a JSON object.
 type object = map[string]any
 
-func serveOpenAPI(w http.ResponseWriter, _ *http.Request) {
+func serveOpenAPI(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(openAPIDocument()) // fails only if the client is gone
+	w.Header().Add("Vary", "Accept-Encoding")
+	document := openAPIDocument
+	if acceptsGzip(r) {
+		w.Header().Set("Content-Encoding", "gzip")
+		document = openAPIGzipped
+	}
+	_, _ = w.Write(document()) // fails only if the client is gone
 }
+
+var openAPIGzipped = sync.OnceValue(func() []byte { return gzipped(openAPIDocument()) })
 
 // openAPIDocument describes the API in OpenAPI 3.0, using the JSON mapping of https://protobuf.dev/programming-guides/json/.
 var openAPIDocument = sync.OnceValue(func() []byte {

@@ -95,11 +95,18 @@ func (c *Caller) ChargeOverhead(bytes int) time.Duration {
 	return c.conn.account.ChargeOverhead(bytes, c.server.clocks.Mono.Now())
 }
 
+// ChargeEncoding charges the principal for the CPU time of encoding an answer, if that is large.
+func (c *Caller) ChargeEncoding(bytes int) {
+	if bytes > transport.OrdinaryFrame {
+		c.conn.account.SettleWork(time.Duration(bytes)*encodeCostPerByte, 0, c.server.clocks.Mono.Now())
+	}
+}
+
 // Sending charges the principal for an encoded answer while send runs. If the principal has too many unread answers, it returns
 // a *ProblemError and does not call send.
 func (c *Caller) Sending(bytes int, send func()) error {
+	c.ChargeEncoding(bytes)
 	if account := c.conn.account; bytes > transport.OrdinaryFrame {
-		account.SettleWork(time.Duration(bytes)*encodeCostPerByte, 0, c.server.clocks.Mono.Now())
 		if err := account.Take(share.Answers, int64(bytes)); err != nil {
 			return &ProblemError{exhausted(err)}
 		}

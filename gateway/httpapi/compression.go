@@ -1,0 +1,75 @@
+package httpapi
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+	"github.com/klauspost/compress/gzip"
+	"google.golang.org/protobuf/proto"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+const (
+	// minCompressed is the size from which an answer is compressed for a client that accepts gzip. Smaller ones fill a few packets.
+	minCompressed = 4 << 10
+	// jsonFactor estimates how many times larger JSON is than protobuf.
+	jsonFactor = 5
+)
+
+// compression compresses large answers, and still refuses compressed requests.
+func compression() connect.HandlerOption {
+	compressor := func() connect.Compressor {
+		w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
+		return w
+	}
+	return connect.WithHandlerOptions(connect.WithCompressMinBytes(minCompressed),
+		connect.WithCompression("gzip", func() connect.Decompressor { return noDecompressor{} }, compressor))
+}
+
+var errCompressed = errors.New("the request is compressed: send it uncompressed")
+
+type noDecompressor struct{}
+
+func (noDecompressor) Reset(io.Reader) error    { return errCompressed }
+func (noDecompressor) Read([]byte) (int, error) { return 0, errCompressed }
+func (noDecompressor) Close() error             { return nil }
+
+// output wraps an answer for package connect. The writer charges for the bytes that it sees, which hides most of the work for a
+// compressed answer. So that is charged here.
+func (c *call) output(m proto.Message) *output {
+	if _, backup := m.(*lockstepv1.BackupFrame); !backup && mayCompress(c.header) {
+		c.charged.ChargeEncoding(jsonFactor * proto.Size(m))
+	}
+	return &output{m}
+}
+
+// mayCompress reports whether one of the protocols would compress the answer to a request.
+func mayCompress(h http.Header) bool {
+	for _, name := range [...]string{
+		"Accept-Encoding", "Connect-Accept-Encoding", "Connect-Content-Encoding", "Grpc-Accept-Encoding", "Grpc-Encoding",
+	} {
+		if strings.Contains(h.Get(name), "gzip") {
+			return true
+		}
+	}
+	return false
+}
+
+// acceptsGzip reports whether a plain HTTP request names gzip. Like package connect, it ignores encodings with a weight.
+func acceptsGzip(r *http.Request) bool {
+	return slices.Contains(strings.Split(strings.ReplaceAll(r.Header.Get("Accept-Encoding"), " ", ""), ","), "gzip")
+}
+
+func gzipped(data []byte) []byte {
+	var out bytes.Buffer
+	w := gzip.NewWriter(&out)
+	_, _ = w.Write(data) // a Buffer never fails
+	_ = w.Close()
+	return out.Bytes()
+}
