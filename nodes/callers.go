@@ -3,6 +3,7 @@ package nodes
 import (
 	"context"
 	"errors"
+	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/group/watch"
@@ -65,8 +66,10 @@ func (n *Node) watcher(ctx context.Context, principal string) (watch.Deps, error
 	}
 	return watch.Deps{
 		Source: n.replica, Clock: n.deps.Clocks.Mono, Node: n.cfg.Node, Principal: principal, ACL: n.server.ACL,
-		Recovered: func() bool { return n.server.Recovered(ctx) },
-		Operator:  func() bool { return n.preferred(principal) },
-		Bug:       func(bug any) { n.server.ReportPanic(principal, bug) },
+		Recovered:  func() bool { return n.server.Recovered(ctx) },
+		ACLVersion: n.server.ACLVersion,
+		Confirm:    func(maxAge time.Duration) *lockstepv1.Problem { return n.server.Confirm(principal, maxAge) },
+		Operator:   func() bool { return n.preferred(principal) },
+		Bug:        func(bug any) { n.server.ReportPanic(principal, bug) },
 	}, nil
 }

@@ -67,7 +67,7 @@ func TestASessionMovesBetweenNodesWhileItsEventsStream(t *testing.T) {
 				require.Equal(t, []uint64{2}, granted)
 				u.want("200", "Lease/Acquire", `{"path":"/y"}`)
 				for len(next(t, watch).GetEvents().GetEvents()) == 0 {
-					require.NotNil(t, watch.Msg().GetEvents().GetThrough())
+					require.True(t, watch.Msg().GetEvents().GetThrough() != nil || watch.Msg().GetConfirmed() != nil)
 				}
 				require.Equal(t, "/y", watch.Msg().GetEvents().GetEvents()[0].GetPath())
 				u.want("200", "Session/EndSession", `{"header":{"sequence":2}}`)

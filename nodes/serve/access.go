@@ -54,6 +54,14 @@ func (s *Server) ACL() *rights.List {
 	return nil
 }
 
+// ACLVersion returns the version of that list, or 0.
+func (s *Server) ACLVersion() uint64 {
+	if known := s.acl.Load(); known != nil {
+		return known.version
+	}
+	return 0
+}
+
 // Revoked returns why a certificate or a password is no longer accepted, or "".
 func (s *Server) Revoked(peer transport.Peer) string {
 	list := s.ACL()

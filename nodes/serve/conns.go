@@ -2,6 +2,7 @@ package serve
 
 import (
 	"maps"
+	"math/bits"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -206,6 +207,13 @@ func (r *conns) count() (direct, relayed int) {
 		}
 	}
 	return len(r.open) - relayed, relayed
+}
+
+// load is Welcome.load. Every client gets it, so it is too coarse to show what others do.
+func (r *conns) load() uint32 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return uint32(bits.Len(uint(len(r.open) / 2)))
 }
 
 // requests returns the request rate of each principal.

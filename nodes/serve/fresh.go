@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -108,7 +109,7 @@ func (s *Server) ageWithin(ctx context.Context, bound time.Duration) (time.Durat
 		}
 		return age, nil
 	}
-	problem := s.prove()
+	problem := cmp.Or(s.prove(), "proving it took longer than the bound")
 	age, known = s.age()
 	switch {
 	case known && age <= bound:
@@ -120,6 +121,22 @@ func (s *Server) ageWithin(ctx context.Context, bound time.Duration) (time.Durat
 	default:
 		return 0, tooStale(fmt.Sprintf("%s cannot tell how old its state is: %s", s.id.Node, problem))
 	}
+}
+
+// Confirm returns nil once this node has applied all commands that were acknowledged until maxAge before the call. Otherwise it
+// returns why it cannot prove that, within two seconds. With a maxAge of 0, the call counts as a request of the principal.
+func (s *Server) Confirm(principal string, maxAge time.Duration) *lockstepv1.Problem {
+	if maxAge == 0 {
+		if problem := s.chargeRequest(principal); problem != nil {
+			return problem
+		}
+	} else if age, known := s.age(); known && age <= maxAge {
+		return nil
+	}
+	if why := s.prove(); why != "" {
+		return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_QUORUM, Detail: s.id.Node + " may have missed events: " + why}
+	}
+	return nil
 }
 
 func tooStale(detail string) *lockstepv1.Problem {
@@ -139,7 +156,7 @@ type proof struct {
 }
 
 // prove returns after an attempt, begun after this call, to prove how fresh this node's state is.
-// The result says why the attempt failed or what was slow.
+// The result says why the attempt failed, and is empty if it succeeded.
 func (s *Server) prove() (problem string) {
 	s.proofs.mu.Lock()
 	if s.proofs.next == nil {
@@ -181,7 +198,7 @@ func (s *Server) proveOnce() (problem string) {
 		}
 		s.replica.WhenReached(index, func() {
 			s.fresh.note(since, index)
-			told <- "proving it took longer than the bound"
+			told <- ""
 		})
 	})
 	return <-told

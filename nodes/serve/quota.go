@@ -122,6 +122,22 @@ func (q *request) checkQuota() *lockstepv1.Problem {
 	for q.row.cost == heartbeatQuota && wait > 0 && q.server.sleep(q.ctx, wait) {
 		wait = q.server.limiter.take(bucket, quota, weight, minTokens, q.server.clocks.Mono.Now())
 	}
+	return overQuota(principal, quota, wait)
+}
+
+// chargeRequest is checkQuota for a request on a watch stream, which has no Caller.
+func (s *Server) chargeRequest(principal string) *lockstepv1.Problem {
+	s.requests.Add(1)
+	if list := s.ACL(); list != nil {
+		if quota := quotaOf(list, principal).Requests; quota > 0 {
+			return overQuota(principal, quota, s.limiter.take(principal, quota, 1, 1, s.clocks.Mono.Now()))
+		}
+	}
+	return nil
+}
+
+// overQuota returns the problem of a request that would have to wait for its quota, or nil if wait is 0.
+func overQuota(principal string, quota uint32, wait time.Duration) *lockstepv1.Problem {
 	if wait == 0 {
 		return nil
 	}

@@ -235,7 +235,7 @@ func (s *Server) Welcome() *lockstepv1.Welcome {
 	if leader.GetNode() == s.id.Node && s.cluster.NotReadyReason() != "" {
 		leader = nil
 	}
-	return &lockstepv1.Welcome{Leader: leader, Members: s.nodes()}
+	return &lockstepv1.Welcome{Leader: leader, Members: s.nodes(), Load: s.conns.load()}
 }
 
 // Connections returns the numbers of client connections with open streams or bound sessions: those to

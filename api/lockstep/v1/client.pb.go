@@ -341,7 +341,7 @@ func (x WatchEnded_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WatchEnded_Reason.Descriptor instead.
 func (WatchEnded_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60, 0}
 }
 
 type Leftover_Kind int32
@@ -396,7 +396,7 @@ func (x Leftover_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Leftover_Kind.Descriptor instead.
 func (Leftover_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85, 0}
 }
 
 type ChangeMember_Change int32
@@ -471,7 +471,7 @@ func (x ChangeMember_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMember_Change.Descriptor instead.
 func (ChangeMember_Change) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92, 0}
 }
 
 // Hello opens a stream. A node that cannot serve the stream responds with a Welcome that contains a
@@ -970,7 +970,9 @@ type Welcome struct {
 	// not belong to a cluster.
 	ClusterId string `protobuf:"bytes,8,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// The response to an introduction.
-	Introduction  *Introduction `protobuf:"bytes,9,opt,name=introduction,proto3" json:"introduction,omitempty"`
+	Introduction *Introduction `protobuf:"bytes,9,opt,name=introduction,proto3" json:"introduction,omitempty"`
+	// Rises by one when the number of the node's client connections doubles.
+	Load          uint32 `protobuf:"varint,10,opt,name=load,proto3" json:"load,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1066,6 +1068,13 @@ func (x *Welcome) GetIntroduction() *Introduction {
 		return x.Introduction
 	}
 	return nil
+}
+
+func (x *Welcome) GetLoad() uint32 {
+	if x != nil {
+		return x.Load
+	}
+	return 0
 }
 
 // ClientFrame is one request. The requests on a stream run concurrently, and their responses may
@@ -5555,6 +5564,7 @@ type WatchRequest struct {
 	//
 	//	*WatchRequest_Start
 	//	*WatchRequest_Stop
+	//	*WatchRequest_Confirm
 	Body          isWatchRequest_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5615,6 +5625,15 @@ func (x *WatchRequest) GetStop() *StopWatch {
 	return nil
 }
 
+func (x *WatchRequest) GetConfirm() *ConfirmWatches {
+	if x != nil {
+		if x, ok := x.Body.(*WatchRequest_Confirm); ok {
+			return x.Confirm
+		}
+	}
+	return nil
+}
+
 type isWatchRequest_Body interface {
 	isWatchRequest_Body()
 }
@@ -5627,9 +5646,53 @@ type WatchRequest_Stop struct {
 	Stop *StopWatch `protobuf:"bytes,3,opt,name=stop,proto3,oneof"`
 }
 
+type WatchRequest_Confirm struct {
+	Confirm *ConfirmWatches `protobuf:"bytes,4,opt,name=confirm,proto3,oneof"`
+}
+
 func (*WatchRequest_Start) isWatchRequest_Body() {}
 
 func (*WatchRequest_Stop) isWatchRequest_Body() {}
+
+func (*WatchRequest_Confirm) isWatchRequest_Body() {}
+
+// Asks for proof that the watches of the stream have received the events of all commands that were acknowledged before this
+// request. The node answers each one, in order, with `confirmed` or `unconfirmed`. It counts as a request.
+type ConfirmWatches struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmWatches) Reset() {
+	*x = ConfirmWatches{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmWatches) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmWatches) ProtoMessage() {}
+
+func (x *ConfirmWatches) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmWatches.ProtoReflect.Descriptor instead.
+func (*ConfirmWatches) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{53}
+}
 
 type StartWatch struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -5642,14 +5705,17 @@ type StartWatch struct {
 	// Send events after this position. If unset, send events from now on.
 	After *Position `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`
 	// Send a listing of the locks first, then the events after it.
-	WithListing   bool `protobuf:"varint,5,opt,name=with_listing,json=withListing,proto3" json:"with_listing,omitempty"`
+	WithListing bool `protobuf:"varint,5,opt,name=with_listing,json=withListing,proto3" json:"with_listing,omitempty"`
+	// Only for the method Watch: the node sends `confirmed` or `unconfirmed` about this often. At least 250; 0 means 5,000. Such a
+	// confirmation covers the commands that were acknowledged until a quarter of this time before it was due.
+	ConfirmMs     uint32 `protobuf:"varint,6,opt,name=confirm_ms,json=confirmMs,proto3" json:"confirm_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StartWatch) Reset() {
 	*x = StartWatch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[53]
+	mi := &file_lockstep_v1_client_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5661,7 +5727,7 @@ func (x *StartWatch) String() string {
 func (*StartWatch) ProtoMessage() {}
 
 func (x *StartWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[53]
+	mi := &file_lockstep_v1_client_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5674,7 +5740,7 @@ func (x *StartWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartWatch.ProtoReflect.Descriptor instead.
 func (*StartWatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{53}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *StartWatch) GetWatch() uint64 {
@@ -5712,6 +5778,13 @@ func (x *StartWatch) GetWithListing() bool {
 	return false
 }
 
+func (x *StartWatch) GetConfirmMs() uint32 {
+	if x != nil {
+		return x.ConfirmMs
+	}
+	return 0
+}
+
 type StopWatch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Watch         uint64                 `protobuf:"varint,1,opt,name=watch,proto3" json:"watch,omitempty"`
@@ -5721,7 +5794,7 @@ type StopWatch struct {
 
 func (x *StopWatch) Reset() {
 	*x = StopWatch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[54]
+	mi := &file_lockstep_v1_client_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5733,7 +5806,7 @@ func (x *StopWatch) String() string {
 func (*StopWatch) ProtoMessage() {}
 
 func (x *StopWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[54]
+	mi := &file_lockstep_v1_client_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5746,7 +5819,7 @@ func (x *StopWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWatch.ProtoReflect.Descriptor instead.
 func (*StopWatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{54}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *StopWatch) GetWatch() uint64 {
@@ -5765,6 +5838,8 @@ type WatchFrame struct {
 	//	*WatchFrame_Listing
 	//	*WatchFrame_Events
 	//	*WatchFrame_Ended
+	//	*WatchFrame_Confirmed
+	//	*WatchFrame_Unconfirmed
 	Body          isWatchFrame_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5772,7 +5847,7 @@ type WatchFrame struct {
 
 func (x *WatchFrame) Reset() {
 	*x = WatchFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[55]
+	mi := &file_lockstep_v1_client_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5784,7 +5859,7 @@ func (x *WatchFrame) String() string {
 func (*WatchFrame) ProtoMessage() {}
 
 func (x *WatchFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[55]
+	mi := &file_lockstep_v1_client_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5797,7 +5872,7 @@ func (x *WatchFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchFrame.ProtoReflect.Descriptor instead.
 func (*WatchFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{55}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *WatchFrame) GetWatch() uint64 {
@@ -5850,6 +5925,24 @@ func (x *WatchFrame) GetEnded() *WatchEnded {
 	return nil
 }
 
+func (x *WatchFrame) GetConfirmed() *WatchConfirmed {
+	if x != nil {
+		if x, ok := x.Body.(*WatchFrame_Confirmed); ok {
+			return x.Confirmed
+		}
+	}
+	return nil
+}
+
+func (x *WatchFrame) GetUnconfirmed() *Problem {
+	if x != nil {
+		if x, ok := x.Body.(*WatchFrame_Unconfirmed); ok {
+			return x.Unconfirmed
+		}
+	}
+	return nil
+}
+
 type isWatchFrame_Body interface {
 	isWatchFrame_Body()
 }
@@ -5874,6 +5967,16 @@ type WatchFrame_Ended struct {
 	Ended *WatchEnded `protobuf:"bytes,6,opt,name=ended,proto3,oneof"`
 }
 
+type WatchFrame_Confirmed struct {
+	// All watches of the stream are current. The frame names no watch.
+	Confirmed *WatchConfirmed `protobuf:"bytes,7,opt,name=confirmed,proto3,oneof"`
+}
+
+type WatchFrame_Unconfirmed struct {
+	// The node cannot prove that. The watches go on and lose nothing, but another node may have later events.
+	Unconfirmed *Problem `protobuf:"bytes,8,opt,name=unconfirmed,proto3,oneof"`
+}
+
 func (*WatchFrame_Started) isWatchFrame_Body() {}
 
 func (*WatchFrame_Listing) isWatchFrame_Body() {}
@@ -5881,6 +5984,55 @@ func (*WatchFrame_Listing) isWatchFrame_Body() {}
 func (*WatchFrame_Events) isWatchFrame_Body() {}
 
 func (*WatchFrame_Ended) isWatchFrame_Body() {}
+
+func (*WatchFrame_Confirmed) isWatchFrame_Body() {}
+
+func (*WatchFrame_Unconfirmed) isWatchFrame_Body() {}
+
+type WatchConfirmed struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The version of the access control list. Under another version, other locks may be visible.
+	AclVersion    uint64 `protobuf:"varint,1,opt,name=acl_version,json=aclVersion,proto3" json:"acl_version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchConfirmed) Reset() {
+	*x = WatchConfirmed{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchConfirmed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchConfirmed) ProtoMessage() {}
+
+func (x *WatchConfirmed) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchConfirmed.ProtoReflect.Descriptor instead.
+func (*WatchConfirmed) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *WatchConfirmed) GetAclVersion() uint64 {
+	if x != nil {
+		return x.AclVersion
+	}
+	return 0
+}
 
 type WatchStarted struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5891,7 +6043,7 @@ type WatchStarted struct {
 
 func (x *WatchStarted) Reset() {
 	*x = WatchStarted{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[56]
+	mi := &file_lockstep_v1_client_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5903,7 +6055,7 @@ func (x *WatchStarted) String() string {
 func (*WatchStarted) ProtoMessage() {}
 
 func (x *WatchStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[56]
+	mi := &file_lockstep_v1_client_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5916,7 +6068,7 @@ func (x *WatchStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchStarted.ProtoReflect.Descriptor instead.
 func (*WatchStarted) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{56}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *WatchStarted) GetPosition() *Position {
@@ -5937,7 +6089,7 @@ type WatchEvents struct {
 
 func (x *WatchEvents) Reset() {
 	*x = WatchEvents{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[57]
+	mi := &file_lockstep_v1_client_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5949,7 +6101,7 @@ func (x *WatchEvents) String() string {
 func (*WatchEvents) ProtoMessage() {}
 
 func (x *WatchEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[57]
+	mi := &file_lockstep_v1_client_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5962,7 +6114,7 @@ func (x *WatchEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEvents.ProtoReflect.Descriptor instead.
 func (*WatchEvents) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{57}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *WatchEvents) GetEvents() []*Event {
@@ -5991,7 +6143,7 @@ type WatchEnded struct {
 
 func (x *WatchEnded) Reset() {
 	*x = WatchEnded{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[58]
+	mi := &file_lockstep_v1_client_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6003,7 +6155,7 @@ func (x *WatchEnded) String() string {
 func (*WatchEnded) ProtoMessage() {}
 
 func (x *WatchEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[58]
+	mi := &file_lockstep_v1_client_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6016,7 +6168,7 @@ func (x *WatchEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEnded.ProtoReflect.Descriptor instead.
 func (*WatchEnded) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *WatchEnded) GetReason() WatchEnded_Reason {
@@ -6053,7 +6205,7 @@ type SessionEvents struct {
 
 func (x *SessionEvents) Reset() {
 	*x = SessionEvents{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[59]
+	mi := &file_lockstep_v1_client_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6065,7 +6217,7 @@ func (x *SessionEvents) String() string {
 func (*SessionEvents) ProtoMessage() {}
 
 func (x *SessionEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[59]
+	mi := &file_lockstep_v1_client_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6078,7 +6230,7 @@ func (x *SessionEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionEvents.ProtoReflect.Descriptor instead.
 func (*SessionEvents) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{59}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SessionEvents) GetSession() uint64 {
@@ -6114,7 +6266,7 @@ type Consistency struct {
 
 func (x *Consistency) Reset() {
 	*x = Consistency{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[60]
+	mi := &file_lockstep_v1_client_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6126,7 +6278,7 @@ func (x *Consistency) String() string {
 func (*Consistency) ProtoMessage() {}
 
 func (x *Consistency) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[60]
+	mi := &file_lockstep_v1_client_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6139,7 +6291,7 @@ func (x *Consistency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consistency.ProtoReflect.Descriptor instead.
 func (*Consistency) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Consistency) GetStaleNs() int64 {
@@ -6165,7 +6317,7 @@ type ReadInfo struct {
 
 func (x *ReadInfo) Reset() {
 	*x = ReadInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[61]
+	mi := &file_lockstep_v1_client_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6177,7 +6329,7 @@ func (x *ReadInfo) String() string {
 func (*ReadInfo) ProtoMessage() {}
 
 func (x *ReadInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[61]
+	mi := &file_lockstep_v1_client_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6190,7 +6342,7 @@ func (x *ReadInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadInfo.ProtoReflect.Descriptor instead.
 func (*ReadInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{61}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ReadInfo) GetNode() string {
@@ -6240,7 +6392,7 @@ type ClockMark struct {
 
 func (x *ClockMark) Reset() {
 	*x = ClockMark{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	mi := &file_lockstep_v1_client_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6252,7 +6404,7 @@ func (x *ClockMark) String() string {
 func (*ClockMark) ProtoMessage() {}
 
 func (x *ClockMark) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	mi := &file_lockstep_v1_client_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6265,7 +6417,7 @@ func (x *ClockMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockMark.ProtoReflect.Descriptor instead.
 func (*ClockMark) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ClockMark) GetLogTimeNs() uint64 {
@@ -6297,7 +6449,7 @@ type ListLocks struct {
 
 func (x *ListLocks) Reset() {
 	*x = ListLocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	mi := &file_lockstep_v1_client_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6309,7 +6461,7 @@ func (x *ListLocks) String() string {
 func (*ListLocks) ProtoMessage() {}
 
 func (x *ListLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	mi := &file_lockstep_v1_client_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6322,7 +6474,7 @@ func (x *ListLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
 func (*ListLocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{63}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ListLocks) GetPrefix() string {
@@ -6365,7 +6517,7 @@ type LockList struct {
 
 func (x *LockList) Reset() {
 	*x = LockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[64]
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6377,7 +6529,7 @@ func (x *LockList) String() string {
 func (*LockList) ProtoMessage() {}
 
 func (x *LockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[64]
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6390,7 +6542,7 @@ func (x *LockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockList.ProtoReflect.Descriptor instead.
 func (*LockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{64}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *LockList) GetLocks() []*Lock {
@@ -6428,7 +6580,7 @@ type ListSessions struct {
 
 func (x *ListSessions) Reset() {
 	*x = ListSessions{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[65]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6440,7 +6592,7 @@ func (x *ListSessions) String() string {
 func (*ListSessions) ProtoMessage() {}
 
 func (x *ListSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[65]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6453,7 +6605,7 @@ func (x *ListSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessions.ProtoReflect.Descriptor instead.
 func (*ListSessions) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListSessions) GetConsistency() *Consistency {
@@ -6502,7 +6654,7 @@ type SessionList struct {
 
 func (x *SessionList) Reset() {
 	*x = SessionList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6514,7 +6666,7 @@ func (x *SessionList) String() string {
 func (*SessionList) ProtoMessage() {}
 
 func (x *SessionList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6527,7 +6679,7 @@ func (x *SessionList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionList.ProtoReflect.Descriptor instead.
 func (*SessionList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SessionList) GetSessions() []*SessionInfo {
@@ -6565,7 +6717,7 @@ type ListWaiters struct {
 
 func (x *ListWaiters) Reset() {
 	*x = ListWaiters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6577,7 +6729,7 @@ func (x *ListWaiters) String() string {
 func (*ListWaiters) ProtoMessage() {}
 
 func (x *ListWaiters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6590,7 +6742,7 @@ func (x *ListWaiters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaiters.ProtoReflect.Descriptor instead.
 func (*ListWaiters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ListWaiters) GetPrefix() string {
@@ -6639,7 +6791,7 @@ type WaiterList struct {
 
 func (x *WaiterList) Reset() {
 	*x = WaiterList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6651,7 +6803,7 @@ func (x *WaiterList) String() string {
 func (*WaiterList) ProtoMessage() {}
 
 func (x *WaiterList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6664,7 +6816,7 @@ func (x *WaiterList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaiterList.ProtoReflect.Descriptor instead.
 func (*WaiterList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *WaiterList) GetWaiters() []*Waiter {
@@ -6707,7 +6859,7 @@ type SetRules struct {
 
 func (x *SetRules) Reset() {
 	*x = SetRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6719,7 +6871,7 @@ func (x *SetRules) String() string {
 func (*SetRules) ProtoMessage() {}
 
 func (x *SetRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6732,7 +6884,7 @@ func (x *SetRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRules.ProtoReflect.Descriptor instead.
 func (*SetRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *SetRules) GetHeader() *RequestHeader {
@@ -6803,7 +6955,7 @@ type ListRules struct {
 
 func (x *ListRules) Reset() {
 	*x = ListRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6815,7 +6967,7 @@ func (x *ListRules) String() string {
 func (*ListRules) ProtoMessage() {}
 
 func (x *ListRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6828,7 +6980,7 @@ func (x *ListRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRules.ProtoReflect.Descriptor instead.
 func (*ListRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ListRules) GetPath() string {
@@ -6855,7 +7007,7 @@ type RuleList struct {
 
 func (x *RuleList) Reset() {
 	*x = RuleList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6867,7 +7019,7 @@ func (x *RuleList) String() string {
 func (*RuleList) ProtoMessage() {}
 
 func (x *RuleList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6880,7 +7032,7 @@ func (x *RuleList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleList.ProtoReflect.Descriptor instead.
 func (*RuleList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *RuleList) GetRules() []*Rules {
@@ -6907,7 +7059,7 @@ type ListDeadlocks struct {
 
 func (x *ListDeadlocks) Reset() {
 	*x = ListDeadlocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6919,7 +7071,7 @@ func (x *ListDeadlocks) String() string {
 func (*ListDeadlocks) ProtoMessage() {}
 
 func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6932,7 +7084,7 @@ func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocks.ProtoReflect.Descriptor instead.
 func (*ListDeadlocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ListDeadlocks) GetConsistency() *Consistency {
@@ -6952,7 +7104,7 @@ type DeadlockList struct {
 
 func (x *DeadlockList) Reset() {
 	*x = DeadlockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6964,7 +7116,7 @@ func (x *DeadlockList) String() string {
 func (*DeadlockList) ProtoMessage() {}
 
 func (x *DeadlockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6977,7 +7129,7 @@ func (x *DeadlockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadlockList.ProtoReflect.Descriptor instead.
 func (*DeadlockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *DeadlockList) GetDeadlocks() []*Deadlock {
@@ -7007,7 +7159,7 @@ type Explain struct {
 
 func (x *Explain) Reset() {
 	*x = Explain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7019,7 +7171,7 @@ func (x *Explain) String() string {
 func (*Explain) ProtoMessage() {}
 
 func (x *Explain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7032,7 +7184,7 @@ func (x *Explain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explain.ProtoReflect.Descriptor instead.
 func (*Explain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Explain) GetPath() string {
@@ -7072,7 +7224,7 @@ type Explanation struct {
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7084,7 +7236,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7097,7 +7249,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Explanation) GetLock() *Lock {
@@ -7149,7 +7301,7 @@ type ExplainedWaiter struct {
 
 func (x *ExplainedWaiter) Reset() {
 	*x = ExplainedWaiter{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7161,7 +7313,7 @@ func (x *ExplainedWaiter) String() string {
 func (*ExplainedWaiter) ProtoMessage() {}
 
 func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7174,7 +7326,7 @@ func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedWaiter.ProtoReflect.Descriptor instead.
 func (*ExplainedWaiter) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ExplainedWaiter) GetWaiter() *Waiter {
@@ -7228,7 +7380,7 @@ type InTheWay struct {
 
 func (x *InTheWay) Reset() {
 	*x = InTheWay{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7240,7 +7392,7 @@ func (x *InTheWay) String() string {
 func (*InTheWay) ProtoMessage() {}
 
 func (x *InTheWay) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7253,7 +7405,7 @@ func (x *InTheWay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InTheWay.ProtoReflect.Descriptor instead.
 func (*InTheWay) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *InTheWay) GetPath() string {
@@ -7316,7 +7468,7 @@ type GetACL struct {
 
 func (x *GetACL) Reset() {
 	*x = GetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7328,7 +7480,7 @@ func (x *GetACL) String() string {
 func (*GetACL) ProtoMessage() {}
 
 func (x *GetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7341,7 +7493,7 @@ func (x *GetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACL.ProtoReflect.Descriptor instead.
 func (*GetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *GetACL) GetConsistency() *Consistency {
@@ -7375,7 +7527,7 @@ type ACL struct {
 
 func (x *ACL) Reset() {
 	*x = ACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7387,7 +7539,7 @@ func (x *ACL) String() string {
 func (*ACL) ProtoMessage() {}
 
 func (x *ACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7400,7 +7552,7 @@ func (x *ACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACL.ProtoReflect.Descriptor instead.
 func (*ACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ACL) GetRules() []*AccessRule {
@@ -7493,7 +7645,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7505,7 +7657,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7518,7 +7670,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Usage) GetPrincipal() string {
@@ -7622,7 +7774,7 @@ type ListLeftovers struct {
 
 func (x *ListLeftovers) Reset() {
 	*x = ListLeftovers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7634,7 +7786,7 @@ func (x *ListLeftovers) String() string {
 func (*ListLeftovers) ProtoMessage() {}
 
 func (x *ListLeftovers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7647,7 +7799,7 @@ func (x *ListLeftovers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftovers.ProtoReflect.Descriptor instead.
 func (*ListLeftovers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ListLeftovers) GetPrefix() string {
@@ -7696,7 +7848,7 @@ type LeftoverList struct {
 
 func (x *LeftoverList) Reset() {
 	*x = LeftoverList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7708,7 +7860,7 @@ func (x *LeftoverList) String() string {
 func (*LeftoverList) ProtoMessage() {}
 
 func (x *LeftoverList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7721,7 +7873,7 @@ func (x *LeftoverList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftoverList.ProtoReflect.Descriptor instead.
 func (*LeftoverList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *LeftoverList) GetLeftovers() []*Leftover {
@@ -7758,7 +7910,7 @@ type Leftover struct {
 
 func (x *Leftover) Reset() {
 	*x = Leftover{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7770,7 +7922,7 @@ func (x *Leftover) String() string {
 func (*Leftover) ProtoMessage() {}
 
 func (x *Leftover) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7783,7 +7935,7 @@ func (x *Leftover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leftover.ProtoReflect.Descriptor instead.
 func (*Leftover) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Leftover) GetPath() string {
@@ -7828,7 +7980,7 @@ type AccessRule struct {
 
 func (x *AccessRule) Reset() {
 	*x = AccessRule{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7840,7 +7992,7 @@ func (x *AccessRule) String() string {
 func (*AccessRule) ProtoMessage() {}
 
 func (x *AccessRule) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7853,7 +8005,7 @@ func (x *AccessRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRule.ProtoReflect.Descriptor instead.
 func (*AccessRule) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *AccessRule) GetPrincipal() string {
@@ -7899,7 +8051,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7911,7 +8063,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7924,7 +8076,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Quota) GetPrincipal() string {
@@ -7998,7 +8150,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8010,7 +8162,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8023,7 +8175,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *RevokedCertificate) GetPrincipal() string {
@@ -8070,7 +8222,7 @@ type Password struct {
 
 func (x *Password) Reset() {
 	*x = Password{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8082,7 +8234,7 @@ func (x *Password) String() string {
 func (*Password) ProtoMessage() {}
 
 func (x *Password) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8095,7 +8247,7 @@ func (x *Password) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Password.ProtoReflect.Descriptor instead.
 func (*Password) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Password) GetId() string {
@@ -8172,7 +8324,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8184,7 +8336,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8197,7 +8349,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SetACL) GetHeader() *RequestHeader {
@@ -8244,7 +8396,7 @@ type ListMembers struct {
 
 func (x *ListMembers) Reset() {
 	*x = ListMembers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8256,7 +8408,7 @@ func (x *ListMembers) String() string {
 func (*ListMembers) ProtoMessage() {}
 
 func (x *ListMembers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8269,7 +8421,7 @@ func (x *ListMembers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembers.ProtoReflect.Descriptor instead.
 func (*ListMembers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
 }
 
 // ChangeMember changes the members of the cluster. The response is MemberList. Sending it twice is
@@ -8294,7 +8446,7 @@ type ChangeMember struct {
 
 func (x *ChangeMember) Reset() {
 	*x = ChangeMember{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8306,7 +8458,7 @@ func (x *ChangeMember) String() string {
 func (*ChangeMember) ProtoMessage() {}
 
 func (x *ChangeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8319,7 +8471,7 @@ func (x *ChangeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMember.ProtoReflect.Descriptor instead.
 func (*ChangeMember) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ChangeMember) GetChange() ChangeMember_Change {
@@ -8373,7 +8525,7 @@ type MemberList struct {
 
 func (x *MemberList) Reset() {
 	*x = MemberList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8385,7 +8537,7 @@ func (x *MemberList) String() string {
 func (*MemberList) ProtoMessage() {}
 
 func (x *MemberList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8398,7 +8550,7 @@ func (x *MemberList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberList.ProtoReflect.Descriptor instead.
 func (*MemberList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *MemberList) GetMembers() []*MemberInfo {
@@ -8428,7 +8580,7 @@ type MemberInfo struct {
 
 func (x *MemberInfo) Reset() {
 	*x = MemberInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8440,7 +8592,7 @@ func (x *MemberInfo) String() string {
 func (*MemberInfo) ProtoMessage() {}
 
 func (x *MemberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8453,7 +8605,7 @@ func (x *MemberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberInfo.ProtoReflect.Descriptor instead.
 func (*MemberInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *MemberInfo) GetMember() *Member {
@@ -8524,7 +8676,7 @@ type ListHistory struct {
 
 func (x *ListHistory) Reset() {
 	*x = ListHistory{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8536,7 +8688,7 @@ func (x *ListHistory) String() string {
 func (*ListHistory) ProtoMessage() {}
 
 func (x *ListHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8549,7 +8701,7 @@ func (x *ListHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistory.ProtoReflect.Descriptor instead.
 func (*ListHistory) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ListHistory) GetPrefix() string {
@@ -8623,7 +8775,7 @@ type HistoryPosition struct {
 
 func (x *HistoryPosition) Reset() {
 	*x = HistoryPosition{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8635,7 +8787,7 @@ func (x *HistoryPosition) String() string {
 func (*HistoryPosition) ProtoMessage() {}
 
 func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8648,7 +8800,7 @@ func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPosition.ProtoReflect.Descriptor instead.
 func (*HistoryPosition) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *HistoryPosition) GetEpoch() uint64 {
@@ -8695,7 +8847,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8707,7 +8859,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8720,7 +8872,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *History) GetRecords() [][]byte {
@@ -8762,7 +8914,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8774,7 +8926,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8787,7 +8939,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *HistorySource) GetNode() string {
@@ -8827,7 +8979,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8839,7 +8991,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8852,7 +9004,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *HistoryGap) GetAfter() *HistoryPosition {
@@ -8913,7 +9065,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8925,7 +9077,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8938,7 +9090,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
 }
 
 type Status struct {
@@ -9009,7 +9161,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9021,7 +9173,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9034,7 +9186,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Status) GetNode() string {
@@ -9317,7 +9469,7 @@ type SplitBrain struct {
 
 func (x *SplitBrain) Reset() {
 	*x = SplitBrain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9329,7 +9481,7 @@ func (x *SplitBrain) String() string {
 func (*SplitBrain) ProtoMessage() {}
 
 func (x *SplitBrain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9342,7 +9494,7 @@ func (x *SplitBrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitBrain.ProtoReflect.Descriptor instead.
 func (*SplitBrain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *SplitBrain) GetKind() string {
@@ -9378,7 +9530,7 @@ type Distance struct {
 
 func (x *Distance) Reset() {
 	*x = Distance{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9390,7 +9542,7 @@ func (x *Distance) String() string {
 func (*Distance) ProtoMessage() {}
 
 func (x *Distance) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9403,7 +9555,7 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distance.ProtoReflect.Descriptor instead.
 func (*Distance) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Distance) GetNode() string {
@@ -9439,7 +9591,7 @@ type Certificates struct {
 
 func (x *Certificates) Reset() {
 	*x = Certificates{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9451,7 +9603,7 @@ func (x *Certificates) String() string {
 func (*Certificates) ProtoMessage() {}
 
 func (x *Certificates) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9464,7 +9616,7 @@ func (x *Certificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificates.ProtoReflect.Descriptor instead.
 func (*Certificates) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Certificates) GetNotAfterS() int64 {
@@ -9519,7 +9671,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9531,7 +9683,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9544,7 +9696,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Authority) GetId() string {
@@ -9595,7 +9747,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9607,7 +9759,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9620,7 +9772,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ScheduledBackups) GetDirectory() string {
@@ -9682,7 +9834,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9694,7 +9846,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9707,7 +9859,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
 }
 
 type BackupFrame struct {
@@ -9724,7 +9876,7 @@ type BackupFrame struct {
 
 func (x *BackupFrame) Reset() {
 	*x = BackupFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9736,7 +9888,7 @@ func (x *BackupFrame) String() string {
 func (*BackupFrame) ProtoMessage() {}
 
 func (x *BackupFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9749,7 +9901,7 @@ func (x *BackupFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupFrame.ProtoReflect.Descriptor instead.
 func (*BackupFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *BackupFrame) GetBody() isBackupFrame_Body {
@@ -9821,7 +9973,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9833,7 +9985,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9846,7 +9998,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *FollowRequest) GetSession() uint64 {
@@ -9877,7 +10029,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9889,7 +10041,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9902,7 +10054,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *FollowResponse) GetBody() isFollowResponse_Body {
@@ -9971,7 +10123,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9983,7 +10135,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9996,7 +10148,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -10015,7 +10167,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10027,7 +10179,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10040,7 +10192,7 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
@@ -10059,7 +10211,7 @@ type TakeOverSessionResponse struct {
 
 func (x *TakeOverSessionResponse) Reset() {
 	*x = TakeOverSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10071,7 +10223,7 @@ func (x *TakeOverSessionResponse) String() string {
 func (*TakeOverSessionResponse) ProtoMessage() {}
 
 func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10084,7 +10236,7 @@ func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOverSessionResponse.ProtoReflect.Descriptor instead.
 func (*TakeOverSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *TakeOverSessionResponse) GetSessionTakenOver() *SessionTakenOver {
@@ -10103,7 +10255,7 @@ type LeaveSessionResponse struct {
 
 func (x *LeaveSessionResponse) Reset() {
 	*x = LeaveSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10115,7 +10267,7 @@ func (x *LeaveSessionResponse) String() string {
 func (*LeaveSessionResponse) ProtoMessage() {}
 
 func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10128,7 +10280,7 @@ func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveSessionResponse.ProtoReflect.Descriptor instead.
 func (*LeaveSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *LeaveSessionResponse) GetDone() *Done {
@@ -10147,7 +10299,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10159,7 +10311,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10172,7 +10324,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -10191,7 +10343,7 @@ type SendHeartbeatsResponse struct {
 
 func (x *SendHeartbeatsResponse) Reset() {
 	*x = SendHeartbeatsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10203,7 +10355,7 @@ func (x *SendHeartbeatsResponse) String() string {
 func (*SendHeartbeatsResponse) ProtoMessage() {}
 
 func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10216,7 +10368,7 @@ func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
 func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
@@ -10235,7 +10387,7 @@ type ShortenTTLResponse struct {
 
 func (x *ShortenTTLResponse) Reset() {
 	*x = ShortenTTLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10247,7 +10399,7 @@ func (x *ShortenTTLResponse) String() string {
 func (*ShortenTTLResponse) ProtoMessage() {}
 
 func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10260,7 +10412,7 @@ func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShortenTTLResponse.ProtoReflect.Descriptor instead.
 func (*ShortenTTLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ShortenTTLResponse) GetDone() *Done {
@@ -10279,7 +10431,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10291,7 +10443,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10304,7 +10456,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -10323,7 +10475,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10335,7 +10487,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10348,7 +10500,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -10371,7 +10523,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10383,7 +10535,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10396,7 +10548,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -10453,7 +10605,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10465,7 +10617,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10478,7 +10630,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -10531,7 +10683,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10543,7 +10695,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10556,7 +10708,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ExtendResponse) GetGranted() *Granted {
@@ -10575,7 +10727,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10587,7 +10739,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10600,7 +10752,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -10619,7 +10771,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10631,7 +10783,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10644,7 +10796,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -10663,7 +10815,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10675,7 +10827,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10688,7 +10840,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -10707,7 +10859,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10719,7 +10871,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10732,7 +10884,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -10751,7 +10903,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10763,7 +10915,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10776,7 +10928,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -10795,7 +10947,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10807,7 +10959,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10820,7 +10972,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -10839,7 +10991,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10851,7 +11003,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10864,7 +11016,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -10883,7 +11035,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10895,7 +11047,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10908,7 +11060,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -10927,7 +11079,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10939,7 +11091,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10952,7 +11104,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -10971,7 +11123,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10983,7 +11135,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10996,7 +11148,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -11015,7 +11167,7 @@ type ListLeftoversResponse struct {
 
 func (x *ListLeftoversResponse) Reset() {
 	*x = ListLeftoversResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11027,7 +11179,7 @@ func (x *ListLeftoversResponse) String() string {
 func (*ListLeftoversResponse) ProtoMessage() {}
 
 func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11040,7 +11192,7 @@ func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftoversResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftoversResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ListLeftoversResponse) GetLeftoverList() *LeftoverList {
@@ -11059,7 +11211,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11071,7 +11223,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11084,7 +11236,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -11103,7 +11255,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11115,7 +11267,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11128,7 +11280,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -11147,7 +11299,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11159,7 +11311,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11172,7 +11324,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -11191,7 +11343,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11203,7 +11355,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11216,7 +11368,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -11235,7 +11387,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11247,7 +11399,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11260,7 +11412,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -11279,7 +11431,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11291,7 +11443,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11304,7 +11456,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -11323,7 +11475,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11335,7 +11487,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11348,7 +11500,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -11367,7 +11519,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11379,7 +11531,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11392,7 +11544,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -11412,7 +11564,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11424,7 +11576,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11512,7 +11664,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05start\x18\x02 \x01(\x04R\x05start\x12\x18\n" +
 	"\aprocess\x18\x03 \x01(\x04R\aprocess\x12\x12\n" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05index\x18\x05 \x01(\x04R\x05index\"\xd1\x02\n" +
+	"\x05index\x18\x05 \x01(\x04R\x05index\"\xe5\x02\n" +
 	"\aWelcome\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +
@@ -11523,7 +11675,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\aproblem\x18\a \x01(\v2\x14.lockstep.v1.ProblemR\aproblem\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\b \x01(\tR\tclusterId\x12=\n" +
-	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\"\xbb\x11\n" +
+	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\x12\x12\n" +
+	"\x04load\x18\n" +
+	" \x01(\rR\x04load\"\xbb\x11\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12=\n" +
 	"\fopen_session\x18\x02 \x01(\v2\x18.lockstep.v1.OpenSessionH\x00R\vopenSession\x12=\n" +
@@ -11879,28 +12033,37 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"STATE_GONE\x10\x02\x12\x14\n" +
 	"\x10STATE_SUPERSEDED\x10\x03\x12\x13\n" +
 	"\x0fSTATE_NOT_BOUND\x10\x04\x12\x13\n" +
-	"\x0fSTATE_UNDECIDED\x10\x05\"u\n" +
+	"\x0fSTATE_UNDECIDED\x10\x05\"\xae\x01\n" +
 	"\fWatchRequest\x12/\n" +
 	"\x05start\x18\x02 \x01(\v2\x17.lockstep.v1.StartWatchH\x00R\x05start\x12,\n" +
-	"\x04stop\x18\x03 \x01(\v2\x16.lockstep.v1.StopWatchH\x00R\x04stopB\x06\n" +
-	"\x04body\"\xa0\x01\n" +
+	"\x04stop\x18\x03 \x01(\v2\x16.lockstep.v1.StopWatchH\x00R\x04stop\x127\n" +
+	"\aconfirm\x18\x04 \x01(\v2\x1b.lockstep.v1.ConfirmWatchesH\x00R\aconfirmB\x06\n" +
+	"\x04body\"\x10\n" +
+	"\x0eConfirmWatches\"\xbf\x01\n" +
 	"\n" +
 	"StartWatch\x12\x14\n" +
 	"\x05watch\x18\x01 \x01(\x04R\x05watch\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x14\n" +
 	"\x05exact\x18\x03 \x01(\bR\x05exact\x12+\n" +
 	"\x05after\x18\x04 \x01(\v2\x15.lockstep.v1.PositionR\x05after\x12!\n" +
-	"\fwith_listing\x18\x05 \x01(\bR\vwithListing\"!\n" +
+	"\fwith_listing\x18\x05 \x01(\bR\vwithListing\x12\x1d\n" +
+	"\n" +
+	"confirm_ms\x18\x06 \x01(\rR\tconfirmMs\"!\n" +
 	"\tStopWatch\x12\x14\n" +
-	"\x05watch\x18\x01 \x01(\x04R\x05watch\"\xf9\x01\n" +
+	"\x05watch\x18\x01 \x01(\x04R\x05watch\"\xf0\x02\n" +
 	"\n" +
 	"WatchFrame\x12\x14\n" +
 	"\x05watch\x18\x01 \x01(\x04R\x05watch\x125\n" +
 	"\astarted\x18\x03 \x01(\v2\x19.lockstep.v1.WatchStartedH\x00R\astarted\x121\n" +
 	"\alisting\x18\x04 \x01(\v2\x15.lockstep.v1.LockListH\x00R\alisting\x122\n" +
 	"\x06events\x18\x05 \x01(\v2\x18.lockstep.v1.WatchEventsH\x00R\x06events\x12/\n" +
-	"\x05ended\x18\x06 \x01(\v2\x17.lockstep.v1.WatchEndedH\x00R\x05endedB\x06\n" +
-	"\x04body\"A\n" +
+	"\x05ended\x18\x06 \x01(\v2\x17.lockstep.v1.WatchEndedH\x00R\x05ended\x12;\n" +
+	"\tconfirmed\x18\a \x01(\v2\x1b.lockstep.v1.WatchConfirmedH\x00R\tconfirmed\x128\n" +
+	"\vunconfirmed\x18\b \x01(\v2\x14.lockstep.v1.ProblemH\x00R\vunconfirmedB\x06\n" +
+	"\x04body\"1\n" +
+	"\x0eWatchConfirmed\x12\x1f\n" +
+	"\vacl_version\x18\x01 \x01(\x04R\n" +
+	"aclVersion\"A\n" +
 	"\fWatchStarted\x121\n" +
 	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"j\n" +
 	"\vWatchEvents\x12*\n" +
@@ -12378,7 +12541,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 141)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 143)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                      // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
@@ -12440,112 +12603,114 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*HeartbeatReply)(nil),          // 57: lockstep.v1.HeartbeatReply
 	(*HeartbeatResult)(nil),         // 58: lockstep.v1.HeartbeatResult
 	(*WatchRequest)(nil),            // 59: lockstep.v1.WatchRequest
-	(*StartWatch)(nil),              // 60: lockstep.v1.StartWatch
-	(*StopWatch)(nil),               // 61: lockstep.v1.StopWatch
-	(*WatchFrame)(nil),              // 62: lockstep.v1.WatchFrame
-	(*WatchStarted)(nil),            // 63: lockstep.v1.WatchStarted
-	(*WatchEvents)(nil),             // 64: lockstep.v1.WatchEvents
-	(*WatchEnded)(nil),              // 65: lockstep.v1.WatchEnded
-	(*SessionEvents)(nil),           // 66: lockstep.v1.SessionEvents
-	(*Consistency)(nil),             // 67: lockstep.v1.Consistency
-	(*ReadInfo)(nil),                // 68: lockstep.v1.ReadInfo
-	(*ClockMark)(nil),               // 69: lockstep.v1.ClockMark
-	(*ListLocks)(nil),               // 70: lockstep.v1.ListLocks
-	(*LockList)(nil),                // 71: lockstep.v1.LockList
-	(*ListSessions)(nil),            // 72: lockstep.v1.ListSessions
-	(*SessionList)(nil),             // 73: lockstep.v1.SessionList
-	(*ListWaiters)(nil),             // 74: lockstep.v1.ListWaiters
-	(*WaiterList)(nil),              // 75: lockstep.v1.WaiterList
-	(*SetRules)(nil),                // 76: lockstep.v1.SetRules
-	(*ListRules)(nil),               // 77: lockstep.v1.ListRules
-	(*RuleList)(nil),                // 78: lockstep.v1.RuleList
-	(*ListDeadlocks)(nil),           // 79: lockstep.v1.ListDeadlocks
-	(*DeadlockList)(nil),            // 80: lockstep.v1.DeadlockList
-	(*Explain)(nil),                 // 81: lockstep.v1.Explain
-	(*Explanation)(nil),             // 82: lockstep.v1.Explanation
-	(*ExplainedWaiter)(nil),         // 83: lockstep.v1.ExplainedWaiter
-	(*InTheWay)(nil),                // 84: lockstep.v1.InTheWay
-	(*GetACL)(nil),                  // 85: lockstep.v1.GetACL
-	(*ACL)(nil),                     // 86: lockstep.v1.ACL
-	(*Usage)(nil),                   // 87: lockstep.v1.Usage
-	(*ListLeftovers)(nil),           // 88: lockstep.v1.ListLeftovers
-	(*LeftoverList)(nil),            // 89: lockstep.v1.LeftoverList
-	(*Leftover)(nil),                // 90: lockstep.v1.Leftover
-	(*AccessRule)(nil),              // 91: lockstep.v1.AccessRule
-	(*Quota)(nil),                   // 92: lockstep.v1.Quota
-	(*RevokedCertificate)(nil),      // 93: lockstep.v1.RevokedCertificate
-	(*Password)(nil),                // 94: lockstep.v1.Password
-	(*SetACL)(nil),                  // 95: lockstep.v1.SetACL
-	(*ListMembers)(nil),             // 96: lockstep.v1.ListMembers
-	(*ChangeMember)(nil),            // 97: lockstep.v1.ChangeMember
-	(*MemberList)(nil),              // 98: lockstep.v1.MemberList
-	(*MemberInfo)(nil),              // 99: lockstep.v1.MemberInfo
-	(*ListHistory)(nil),             // 100: lockstep.v1.ListHistory
-	(*HistoryPosition)(nil),         // 101: lockstep.v1.HistoryPosition
-	(*History)(nil),                 // 102: lockstep.v1.History
-	(*HistorySource)(nil),           // 103: lockstep.v1.HistorySource
-	(*HistoryGap)(nil),              // 104: lockstep.v1.HistoryGap
-	(*GetStatus)(nil),               // 105: lockstep.v1.GetStatus
-	(*Status)(nil),                  // 106: lockstep.v1.Status
-	(*SplitBrain)(nil),              // 107: lockstep.v1.SplitBrain
-	(*Distance)(nil),                // 108: lockstep.v1.Distance
-	(*Certificates)(nil),            // 109: lockstep.v1.Certificates
-	(*Authority)(nil),               // 110: lockstep.v1.Authority
-	(*ScheduledBackups)(nil),        // 111: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),           // 112: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),             // 113: lockstep.v1.BackupFrame
-	(*FollowRequest)(nil),           // 114: lockstep.v1.FollowRequest
-	(*FollowResponse)(nil),          // 115: lockstep.v1.FollowResponse
-	(*OpenSessionResponse)(nil),     // 116: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),     // 117: lockstep.v1.BindSessionResponse
-	(*TakeOverSessionResponse)(nil), // 118: lockstep.v1.TakeOverSessionResponse
-	(*LeaveSessionResponse)(nil),    // 119: lockstep.v1.LeaveSessionResponse
-	(*EndSessionResponse)(nil),      // 120: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil),  // 121: lockstep.v1.SendHeartbeatsResponse
-	(*ShortenTTLResponse)(nil),      // 122: lockstep.v1.ShortenTTLResponse
-	(*GetSessionResponse)(nil),      // 123: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),    // 124: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),         // 125: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),         // 126: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),          // 127: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),         // 128: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),          // 129: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),        // 130: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),        // 131: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),          // 132: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil),  // 133: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),        // 134: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),       // 135: lockstep.v1.ListRulesResponse
-	(*ListLocksResponse)(nil),       // 136: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),     // 137: lockstep.v1.ListWaitersResponse
-	(*ListLeftoversResponse)(nil),   // 138: lockstep.v1.ListLeftoversResponse
-	(*ListDeadlocksResponse)(nil),   // 139: lockstep.v1.ListDeadlocksResponse
-	(*ExplainResponse)(nil),         // 140: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 141: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 142: lockstep.v1.GetStatusResponse
-	(*ListMembersResponse)(nil),     // 143: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 144: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 145: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 146: lockstep.v1.SetACLResponse
-	(*OpenSession_Outer)(nil),       // 147: lockstep.v1.OpenSession.Outer
-	(*Member)(nil),                  // 148: lockstep.v1.Member
-	(*Problem)(nil),                 // 149: lockstep.v1.Problem
-	(*Refusal)(nil),                 // 150: lockstep.v1.Refusal
-	(*Position)(nil),                // 151: lockstep.v1.Position
-	(Mode)(0),                       // 152: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 153: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 154: lockstep.v1.Grant
-	(KeyAction)(0),                  // 155: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),             // 156: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 157: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 158: lockstep.v1.WaitOutcome
-	(*Event)(nil),                   // 159: lockstep.v1.Event
-	(*Lock)(nil),                    // 160: lockstep.v1.Lock
-	(Policy)(0),                     // 161: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 162: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 163: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 164: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 165: lockstep.v1.LockDelay
+	(*ConfirmWatches)(nil),          // 60: lockstep.v1.ConfirmWatches
+	(*StartWatch)(nil),              // 61: lockstep.v1.StartWatch
+	(*StopWatch)(nil),               // 62: lockstep.v1.StopWatch
+	(*WatchFrame)(nil),              // 63: lockstep.v1.WatchFrame
+	(*WatchConfirmed)(nil),          // 64: lockstep.v1.WatchConfirmed
+	(*WatchStarted)(nil),            // 65: lockstep.v1.WatchStarted
+	(*WatchEvents)(nil),             // 66: lockstep.v1.WatchEvents
+	(*WatchEnded)(nil),              // 67: lockstep.v1.WatchEnded
+	(*SessionEvents)(nil),           // 68: lockstep.v1.SessionEvents
+	(*Consistency)(nil),             // 69: lockstep.v1.Consistency
+	(*ReadInfo)(nil),                // 70: lockstep.v1.ReadInfo
+	(*ClockMark)(nil),               // 71: lockstep.v1.ClockMark
+	(*ListLocks)(nil),               // 72: lockstep.v1.ListLocks
+	(*LockList)(nil),                // 73: lockstep.v1.LockList
+	(*ListSessions)(nil),            // 74: lockstep.v1.ListSessions
+	(*SessionList)(nil),             // 75: lockstep.v1.SessionList
+	(*ListWaiters)(nil),             // 76: lockstep.v1.ListWaiters
+	(*WaiterList)(nil),              // 77: lockstep.v1.WaiterList
+	(*SetRules)(nil),                // 78: lockstep.v1.SetRules
+	(*ListRules)(nil),               // 79: lockstep.v1.ListRules
+	(*RuleList)(nil),                // 80: lockstep.v1.RuleList
+	(*ListDeadlocks)(nil),           // 81: lockstep.v1.ListDeadlocks
+	(*DeadlockList)(nil),            // 82: lockstep.v1.DeadlockList
+	(*Explain)(nil),                 // 83: lockstep.v1.Explain
+	(*Explanation)(nil),             // 84: lockstep.v1.Explanation
+	(*ExplainedWaiter)(nil),         // 85: lockstep.v1.ExplainedWaiter
+	(*InTheWay)(nil),                // 86: lockstep.v1.InTheWay
+	(*GetACL)(nil),                  // 87: lockstep.v1.GetACL
+	(*ACL)(nil),                     // 88: lockstep.v1.ACL
+	(*Usage)(nil),                   // 89: lockstep.v1.Usage
+	(*ListLeftovers)(nil),           // 90: lockstep.v1.ListLeftovers
+	(*LeftoverList)(nil),            // 91: lockstep.v1.LeftoverList
+	(*Leftover)(nil),                // 92: lockstep.v1.Leftover
+	(*AccessRule)(nil),              // 93: lockstep.v1.AccessRule
+	(*Quota)(nil),                   // 94: lockstep.v1.Quota
+	(*RevokedCertificate)(nil),      // 95: lockstep.v1.RevokedCertificate
+	(*Password)(nil),                // 96: lockstep.v1.Password
+	(*SetACL)(nil),                  // 97: lockstep.v1.SetACL
+	(*ListMembers)(nil),             // 98: lockstep.v1.ListMembers
+	(*ChangeMember)(nil),            // 99: lockstep.v1.ChangeMember
+	(*MemberList)(nil),              // 100: lockstep.v1.MemberList
+	(*MemberInfo)(nil),              // 101: lockstep.v1.MemberInfo
+	(*ListHistory)(nil),             // 102: lockstep.v1.ListHistory
+	(*HistoryPosition)(nil),         // 103: lockstep.v1.HistoryPosition
+	(*History)(nil),                 // 104: lockstep.v1.History
+	(*HistorySource)(nil),           // 105: lockstep.v1.HistorySource
+	(*HistoryGap)(nil),              // 106: lockstep.v1.HistoryGap
+	(*GetStatus)(nil),               // 107: lockstep.v1.GetStatus
+	(*Status)(nil),                  // 108: lockstep.v1.Status
+	(*SplitBrain)(nil),              // 109: lockstep.v1.SplitBrain
+	(*Distance)(nil),                // 110: lockstep.v1.Distance
+	(*Certificates)(nil),            // 111: lockstep.v1.Certificates
+	(*Authority)(nil),               // 112: lockstep.v1.Authority
+	(*ScheduledBackups)(nil),        // 113: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),           // 114: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),             // 115: lockstep.v1.BackupFrame
+	(*FollowRequest)(nil),           // 116: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),          // 117: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),     // 118: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),     // 119: lockstep.v1.BindSessionResponse
+	(*TakeOverSessionResponse)(nil), // 120: lockstep.v1.TakeOverSessionResponse
+	(*LeaveSessionResponse)(nil),    // 121: lockstep.v1.LeaveSessionResponse
+	(*EndSessionResponse)(nil),      // 122: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil),  // 123: lockstep.v1.SendHeartbeatsResponse
+	(*ShortenTTLResponse)(nil),      // 124: lockstep.v1.ShortenTTLResponse
+	(*GetSessionResponse)(nil),      // 125: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),    // 126: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),         // 127: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),         // 128: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),          // 129: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),         // 130: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),          // 131: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),        // 132: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),        // 133: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),          // 134: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil),  // 135: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),        // 136: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),       // 137: lockstep.v1.ListRulesResponse
+	(*ListLocksResponse)(nil),       // 138: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),     // 139: lockstep.v1.ListWaitersResponse
+	(*ListLeftoversResponse)(nil),   // 140: lockstep.v1.ListLeftoversResponse
+	(*ListDeadlocksResponse)(nil),   // 141: lockstep.v1.ListDeadlocksResponse
+	(*ExplainResponse)(nil),         // 142: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 143: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 144: lockstep.v1.GetStatusResponse
+	(*ListMembersResponse)(nil),     // 145: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 146: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 147: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 148: lockstep.v1.SetACLResponse
+	(*OpenSession_Outer)(nil),       // 149: lockstep.v1.OpenSession.Outer
+	(*Member)(nil),                  // 150: lockstep.v1.Member
+	(*Problem)(nil),                 // 151: lockstep.v1.Problem
+	(*Refusal)(nil),                 // 152: lockstep.v1.Refusal
+	(*Position)(nil),                // 153: lockstep.v1.Position
+	(Mode)(0),                       // 154: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 155: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 156: lockstep.v1.Grant
+	(KeyAction)(0),                  // 157: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),             // 158: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 159: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 160: lockstep.v1.WaitOutcome
+	(*Event)(nil),                   // 161: lockstep.v1.Event
+	(*Lock)(nil),                    // 162: lockstep.v1.Lock
+	(Policy)(0),                     // 163: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 164: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 165: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 166: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 167: lockstep.v1.LockDelay
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -12553,9 +12718,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	9,   // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	10,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	148, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	148, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	149, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	150, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	150, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	151, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	8,   // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	15,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	17,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -12567,35 +12732,35 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	48,  // 16: lockstep.v1.ClientFrame.cancel:type_name -> lockstep.v1.Cancel
 	50,  // 17: lockstep.v1.ClientFrame.get_session:type_name -> lockstep.v1.GetSession
 	53,  // 18: lockstep.v1.ClientFrame.validate:type_name -> lockstep.v1.Validate
-	70,  // 19: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
-	72,  // 20: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
-	74,  // 21: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
-	105, // 22: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
+	72,  // 19: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
+	74,  // 20: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
+	76,  // 21: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
+	107, // 22: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
 	29,  // 23: lockstep.v1.ClientFrame.convert:type_name -> lockstep.v1.Convert
 	30,  // 24: lockstep.v1.ClientFrame.extend:type_name -> lockstep.v1.Extend
-	76,  // 25: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
-	77,  // 26: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
-	79,  // 27: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
-	81,  // 28: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
+	78,  // 25: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
+	79,  // 26: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
+	81,  // 27: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
+	83,  // 28: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
 	42,  // 29: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
 	44,  // 30: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
 	46,  // 31: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
 	47,  // 32: lockstep.v1.ClientFrame.shorten_ttl:type_name -> lockstep.v1.ShortenTTL
 	55,  // 33: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
-	96,  // 34: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
-	97,  // 35: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
-	100, // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
-	95,  // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
-	85,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
-	88,  // 39: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
+	98,  // 34: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
+	99,  // 35: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
+	102, // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
+	97,  // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
+	87,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
+	90,  // 39: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
 	31,  // 40: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
 	32,  // 41: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
 	33,  // 42: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
 	34,  // 43: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
 	35,  // 44: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
 	39,  // 45: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	149, // 46: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	150, // 47: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
+	151, // 46: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	152, // 47: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
 	16,  // 48: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
 	18,  // 49: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
 	20,  // 50: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
@@ -12606,264 +12771,267 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	49,  // 55: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
 	51,  // 56: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
 	54,  // 57: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	71,  // 58: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	73,  // 59: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	75,  // 60: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	106, // 61: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	66,  // 62: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	78,  // 63: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	80,  // 64: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	82,  // 65: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	73,  // 58: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	75,  // 59: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	77,  // 60: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	108, // 61: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	68,  // 62: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	80,  // 63: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	82,  // 64: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	84,  // 65: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
 	43,  // 66: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
 	45,  // 67: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
 	57,  // 68: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	98,  // 69: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	102, // 70: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	86,  // 71: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	89,  // 72: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
+	100, // 69: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	104, // 70: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	88,  // 71: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	91,  // 72: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
 	41,  // 73: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
 	37,  // 74: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
 	40,  // 75: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	151, // 76: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	147, // 77: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	151, // 78: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	151, // 79: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	151, // 80: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
+	153, // 76: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	149, // 77: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	153, // 78: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	153, // 79: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	153, // 80: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
 	14,  // 81: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
 	14,  // 82: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	151, // 83: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	153, // 83: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
 	14,  // 84: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	152, // 85: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	153, // 86: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	154, // 87: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	154, // 88: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	151, // 89: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	151, // 90: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	154, // 85: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	155, // 86: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	156, // 87: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	156, // 88: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	153, // 89: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	153, // 90: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
 	14,  // 91: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	151, // 92: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	153, // 92: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
 	14,  // 93: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	152, // 94: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	154, // 94: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
 	14,  // 95: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	152, // 96: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	153, // 97: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	154, // 96: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	155, // 97: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
 	36,  // 98: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	155, // 99: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	157, // 99: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
 	38,  // 100: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	151, // 101: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	154, // 102: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	154, // 103: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	151, // 104: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	153, // 101: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	156, // 102: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	156, // 103: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	153, // 104: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
 	14,  // 105: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	151, // 106: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	153, // 106: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
 	14,  // 107: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	151, // 108: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	153, // 108: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
 	14,  // 109: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
 	14,  // 110: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
 	14,  // 111: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
 	2,   // 112: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	154, // 113: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	154, // 114: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	151, // 115: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	156, // 116: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	156, // 113: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	156, // 114: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	153, // 115: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	158, // 116: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
 	52,  // 117: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	157, // 118: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	158, // 119: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	151, // 120: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	159, // 118: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	160, // 119: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	153, // 120: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
 	13,  // 121: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
-	154, // 122: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	154, // 123: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	151, // 124: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	156, // 122: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	156, // 123: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	153, // 124: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
 	56,  // 125: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
 	58,  // 126: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
 	3,   // 127: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	151, // 128: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
-	60,  // 129: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	61,  // 130: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	151, // 131: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
-	63,  // 132: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	71,  // 133: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	64,  // 134: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	65,  // 135: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	151, // 136: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	159, // 137: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	151, // 138: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
-	4,   // 139: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	151, // 140: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	159, // 141: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	151, // 142: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
-	69,  // 143: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
-	67,  // 144: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	160, // 145: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	68,  // 146: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	67,  // 147: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	156, // 148: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	68,  // 149: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	67,  // 150: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	157, // 151: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	68,  // 152: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
-	14,  // 153: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	161, // 154: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	162, // 155: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	67,  // 156: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	163, // 157: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	68,  // 158: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	67,  // 159: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	164, // 160: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	68,  // 161: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	67,  // 162: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	160, // 163: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	163, // 164: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	83,  // 165: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	156, // 166: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	68,  // 167: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	157, // 168: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	84,  // 169: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
-	152, // 170: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
-	154, // 171: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
-	165, // 172: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
-	157, // 173: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
-	67,  // 174: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	91,  // 175: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	92,  // 176: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	93,  // 177: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	68,  // 178: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	87,  // 179: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	94,  // 180: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	67,  // 181: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
-	90,  // 182: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
-	90,  // 183: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
-	68,  // 184: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
-	5,   // 185: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
-	14,  // 186: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	86,  // 187: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	94,  // 188: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
-	6,   // 189: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	99,  // 190: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	148, // 191: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	101, // 192: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	101, // 193: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	104, // 194: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	103, // 195: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	101, // 196: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	101, // 197: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	148, // 198: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	148, // 199: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	151, // 200: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	111, // 201: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	109, // 202: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	108, // 203: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	107, // 204: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	110, // 205: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
-	149, // 206: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	51,  // 207: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	66,  // 208: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	13,  // 209: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
-	16,  // 210: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	18,  // 211: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	20,  // 212: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	23,  // 213: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
-	23,  // 214: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	57,  // 215: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	23,  // 216: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
-	51,  // 217: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	73,  // 218: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	25,  // 219: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 220: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	25,  // 221: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 222: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	25,  // 223: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 224: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	49,  // 225: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	54,  // 226: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	43,  // 227: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	45,  // 228: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	23,  // 229: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	23,  // 230: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	78,  // 231: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	71,  // 232: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	75,  // 233: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	89,  // 234: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	80,  // 235: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	82,  // 236: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	102, // 237: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	106, // 238: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	98,  // 239: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	98,  // 240: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	86,  // 241: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	23,  // 242: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	15,  // 243: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	17,  // 244: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	19,  // 245: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
-	21,  // 246: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
-	22,  // 247: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	55,  // 248: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	47,  // 249: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
-	50,  // 250: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	72,  // 251: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	114, // 252: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	24,  // 253: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	29,  // 254: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	30,  // 255: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	27,  // 256: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	48,  // 257: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	53,  // 258: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	42,  // 259: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	44,  // 260: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	46,  // 261: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	76,  // 262: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	77,  // 263: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	70,  // 264: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	74,  // 265: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	88,  // 266: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	79,  // 267: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	81,  // 268: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	100, // 269: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	60,  // 270: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
-	105, // 271: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	96,  // 272: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	97,  // 273: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	85,  // 274: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	95,  // 275: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	112, // 276: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	116, // 277: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	117, // 278: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	118, // 279: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
-	119, // 280: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
-	120, // 281: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	121, // 282: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	122, // 283: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
-	123, // 284: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	124, // 285: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	115, // 286: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	125, // 287: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	126, // 288: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	127, // 289: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	128, // 290: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	129, // 291: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	130, // 292: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	131, // 293: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	132, // 294: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	133, // 295: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	134, // 296: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	135, // 297: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	136, // 298: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	137, // 299: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	138, // 300: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	139, // 301: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	140, // 302: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	141, // 303: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	62,  // 304: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	142, // 305: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	143, // 306: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	144, // 307: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	145, // 308: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	146, // 309: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	113, // 310: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	277, // [277:311] is the sub-list for method output_type
-	243, // [243:277] is the sub-list for method input_type
-	243, // [243:243] is the sub-list for extension type_name
-	243, // [243:243] is the sub-list for extension extendee
-	0,   // [0:243] is the sub-list for field type_name
+	153, // 128: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	61,  // 129: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	62,  // 130: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	60,  // 131: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
+	153, // 132: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	65,  // 133: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	73,  // 134: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	66,  // 135: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	67,  // 136: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	64,  // 137: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
+	151, // 138: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	153, // 139: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	161, // 140: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	153, // 141: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	4,   // 142: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	153, // 143: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	161, // 144: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	153, // 145: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	71,  // 146: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
+	69,  // 147: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	162, // 148: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	70,  // 149: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	69,  // 150: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	158, // 151: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	70,  // 152: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	69,  // 153: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	159, // 154: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	70,  // 155: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	14,  // 156: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	163, // 157: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	164, // 158: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	69,  // 159: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	165, // 160: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	70,  // 161: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	69,  // 162: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	166, // 163: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	70,  // 164: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	69,  // 165: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	162, // 166: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	165, // 167: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	85,  // 168: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	158, // 169: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	70,  // 170: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	159, // 171: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	86,  // 172: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
+	154, // 173: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
+	156, // 174: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
+	167, // 175: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
+	159, // 176: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
+	69,  // 177: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	93,  // 178: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	94,  // 179: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	95,  // 180: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	70,  // 181: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	89,  // 182: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	96,  // 183: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	69,  // 184: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
+	92,  // 185: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
+	92,  // 186: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
+	70,  // 187: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
+	5,   // 188: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
+	14,  // 189: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	88,  // 190: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	96,  // 191: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	6,   // 192: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	101, // 193: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	150, // 194: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	103, // 195: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	103, // 196: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	106, // 197: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	105, // 198: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	103, // 199: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	103, // 200: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	150, // 201: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	150, // 202: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	153, // 203: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	113, // 204: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	111, // 205: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	110, // 206: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	109, // 207: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	112, // 208: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
+	151, // 209: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	51,  // 210: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	68,  // 211: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	13,  // 212: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
+	16,  // 213: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	18,  // 214: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	20,  // 215: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	23,  // 216: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
+	23,  // 217: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	57,  // 218: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	23,  // 219: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
+	51,  // 220: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	75,  // 221: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	25,  // 222: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 223: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	25,  // 224: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 225: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	25,  // 226: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 227: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	49,  // 228: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	54,  // 229: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	43,  // 230: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	45,  // 231: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	23,  // 232: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	23,  // 233: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	80,  // 234: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	73,  // 235: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	77,  // 236: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	91,  // 237: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	82,  // 238: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	84,  // 239: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	104, // 240: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	108, // 241: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	100, // 242: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	100, // 243: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	88,  // 244: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	23,  // 245: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	15,  // 246: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	17,  // 247: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	19,  // 248: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
+	21,  // 249: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
+	22,  // 250: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	55,  // 251: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	47,  // 252: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
+	50,  // 253: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	74,  // 254: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	116, // 255: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	24,  // 256: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	29,  // 257: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	30,  // 258: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	27,  // 259: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	48,  // 260: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	53,  // 261: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	42,  // 262: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	44,  // 263: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	46,  // 264: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	78,  // 265: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	79,  // 266: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	72,  // 267: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	76,  // 268: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	90,  // 269: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	81,  // 270: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	83,  // 271: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	102, // 272: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	61,  // 273: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
+	107, // 274: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	98,  // 275: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	99,  // 276: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	87,  // 277: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	97,  // 278: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	114, // 279: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	118, // 280: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	119, // 281: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	120, // 282: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
+	121, // 283: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
+	122, // 284: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	123, // 285: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	124, // 286: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
+	125, // 287: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	126, // 288: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	117, // 289: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	127, // 290: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	128, // 291: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	129, // 292: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	130, // 293: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	131, // 294: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	132, // 295: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	133, // 296: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	134, // 297: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	135, // 298: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	136, // 299: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	137, // 300: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	138, // 301: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	139, // 302: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	140, // 303: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	141, // 304: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	142, // 305: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	143, // 306: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	63,  // 307: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	144, // 308: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	145, // 309: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	146, // 310: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	147, // 311: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	148, // 312: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	115, // 313: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	280, // [280:314] is the sub-list for method output_type
+	246, // [246:280] is the sub-list for method input_type
+	246, // [246:246] is the sub-list for extension type_name
+	246, // [246:246] is the sub-list for extension extendee
+	0,   // [0:246] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -12948,31 +13116,34 @@ func file_lockstep_v1_client_proto_init() {
 	file_lockstep_v1_client_proto_msgTypes[52].OneofWrappers = []any{
 		(*WatchRequest_Start)(nil),
 		(*WatchRequest_Stop)(nil),
+		(*WatchRequest_Confirm)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[55].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[56].OneofWrappers = []any{
 		(*WatchFrame_Started)(nil),
 		(*WatchFrame_Listing)(nil),
 		(*WatchFrame_Events)(nil),
 		(*WatchFrame_Ended)(nil),
+		(*WatchFrame_Confirmed)(nil),
+		(*WatchFrame_Unconfirmed)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[60].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[69].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[99].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[106].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[62].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[71].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[101].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[108].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[108].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[110].OneofWrappers = []any{
 		(*FollowResponse_SessionState)(nil),
 		(*FollowResponse_SessionEvents)(nil),
 		(*FollowResponse_Answer)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[118].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[120].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[119].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[121].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -12982,7 +13153,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   141,
+			NumMessages:   143,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

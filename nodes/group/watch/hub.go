@@ -245,6 +245,13 @@ func (h *Hub) Wait(next uint64) <-chan struct{} {
 	return h.changed
 }
 
+// end returns the number of the next event.
+func (h *Hub) end() uint64 {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return h.next
+}
+
 // Oldest returns the oldest position from which a watch can resume.
 func (h *Hub) Oldest() engine.Position {
 	h.mu.RLock()

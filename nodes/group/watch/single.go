@@ -15,13 +15,18 @@ import (
 type Send func(ctx context.Context, frame *lockstepv1.WatchFrame) error
 
 // Watch serves one watch like Serve, with the same checks. It returns nil after it has sent the frame that ends the watch,
-// and otherwise the error of send or the cause of ctx.
+// and otherwise the error of send or the cause of ctx. Such a watcher cannot ask for confirmations, so it gets them periodically.
 func (h *Hub) Watch(ctx context.Context, deps Deps, start *lockstepv1.StartWatch, send Send) error {
 	dst := &sender{send: send, clock: deps.Clock}
 	dst.ctx, dst.end = context.WithCancelCause(ctx)
 	orders := make(chan *lockstepv1.WatchRequest, 1)
 	orders <- &lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Start{Start: start}}
-	newPump(h, deps, dst).run(dst.ctx, orders)
+	interval := max(confirmInterval(start), minConfirmInterval) // the pump refuses a shorter one
+	due := deps.Clock.NewTicker(interval)
+	defer due.Stop()
+	p := newPump(h, deps, dst)
+	p.confirmation = confirmation{due: due.Chan(), maxAge: interval / 4} // so thousands of watches share a few proofs
+	p.run(dst.ctx, orders)
 	if dst.ended {
 		return nil
 	}

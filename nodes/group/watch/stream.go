@@ -43,6 +43,11 @@ type Deps struct {
 	// ACL returns the access control list that this node has applied: the same pointer until it
 	// changes, and nil if none was ever set.
 	ACL func() *rights.List
+	// ACLVersion returns the version of that list.
+	ACLVersion func() uint64
+	// Confirm returns nil once the hub has the events of all commands that were acknowledged until maxAge before the call, or why that
+	// cannot be proved. It must return within seconds.
+	Confirm func(maxAge time.Duration) *lockstepv1.Problem
 	// Operator reports whether the watcher may use what is reserved for operators.
 	Operator func() bool
 	// Bug is called when a bug panics while a request is examined or a listing is made. The stream ends then.
@@ -121,7 +126,8 @@ type pump struct {
 	// closed is closed when the connection has ended.
 	closed <-chan struct{}
 	// finished is set when the client has closed the stream.
-	finished bool
+	finished     bool
+	confirmation confirmation
 }
 
 // scratch is the memory that a stream needs only while it works.
@@ -160,7 +166,7 @@ func (p *pump) run(ctx context.Context, orders <-chan *lockstepv1.WatchRequest) 
 	p.closed = ctx.Done()
 	p.beginSlice()
 	defer p.endSlice()
-	for p.advance() == nil {
+	for p.advance() == nil && p.confirm() == nil {
 		p.next(orders, progress.Chan())
 		if p.finished {
 			p.dst.CloseWrite()
@@ -184,6 +190,10 @@ func (p *pump) next(orders <-chan *lockstepv1.WatchRequest, progress <-chan time
 			do = func() { p.handleRequest(request) }
 		}
 	case <-more:
+	case <-p.confirmation.due:
+		p.confirmation.owed = 1
+	case problem := <-p.confirmation.proof:
+		do = func() { p.proved(problem) }
 	case <-progress:
 		do = p.reportProgress
 	case <-p.closed:

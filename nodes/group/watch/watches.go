@@ -30,6 +30,8 @@ func (p *pump) handleRequest(request *lockstepv1.WatchRequest) {
 		p.start(body.Start)
 	case *lockstepv1.WatchRequest_Stop:
 		p.end(body.Stop.GetWatch(), lockstepv1.WatchEnded_REASON_STOPPED, "")
+	case *lockstepv1.WatchRequest_Confirm:
+		p.confirmation.owed++
 	case nil:
 		// The request comes from a newer client. It cannot be answered, because it names no watch.
 	}
@@ -103,6 +105,8 @@ func (p *pump) check(request *lockstepv1.StartWatch) string {
 		return fmt.Sprintf("this stream has %d watches, which is the limit: stop one, or watch a common prefix", len(p.watches))
 	case request.GetWithListing() && request.GetAfter() != nil:
 		return "a listing shows the state as it is now: ask for it, or for the events after a position"
+	case confirmInterval(request) < minConfirmInterval:
+		return fmt.Sprintf("confirmMs is %d: want 0, or at least %d", request.GetConfirmMs(), minConfirmInterval.Milliseconds())
 	case request.GetPrefix() == root && !request.GetExact():
 		return ""
 	}
