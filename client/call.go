@@ -28,6 +28,8 @@ type call struct {
 	timed bool
 	// oneConn is set if the call only makes sense on its connection and ends with it.
 	oneConn bool
+	// stale is set for a read that any node may answer.
+	stale bool
 
 	link *link
 	// callState is guarded by link.mu from submit on.
@@ -76,6 +78,11 @@ func (c *call) outcome() (uncertain bool, why error) {
 		why = c.link.rejected
 	}
 	return c.uncertain || c.conn != nil || c.heard, why
+}
+
+// needsLeader reports whether only a leader answers the call, and does so at once.
+func (c *call) needsLeader() bool {
+	return !c.stale && c.frame.GetGetStatus() == nil && c.frame.GetListHistory() == nil && c.frame.GetAwaitLease() == nil
 }
 
 // wireID returns the request's ID on the stream that it is in flight on.

@@ -24,11 +24,14 @@ type Client struct {
 	// reporting is set while a long wait is reported.
 	reporting atomic.Bool
 
-	cfg   Config
-	deps  Deps
-	rng   *rng
-	log   *slog.Logger
+	cfg  Config
+	deps Deps
+	rng  *rng
+	log  *slog.Logger
+	// links begins with the Config.Connections links for sessions.
 	links []*link
+	// reader carries watches and stale reads: the first link, or with Config.NearestReads a further one.
+	reader *link
 
 	ctx  context.Context
 	stop context.CancelCauseFunc
@@ -78,6 +81,12 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 	c.ctx, c.stop = context.WithCancelCause(context.Background())
 	for i := range cfg.Connections {
 		c.links = append(c.links, newLink(c, i))
+	}
+	c.reader = c.links[0]
+	if cfg.NearestReads {
+		c.reader = newLink(c, len(c.links))
+		c.reader.nearest = true
+		c.links = append(c.links, c.reader)
 	}
 	for _, l := range c.links {
 		l.start()
@@ -407,8 +416,8 @@ func (c *Client) leastLoadedLink() *link {
 	c.nextKey++
 	start := c.nextKey
 	c.mu.Unlock()
-	for i := range c.links {
-		l := c.links[(start+i)%len(c.links)]
+	for i := range c.cfg.Connections {
+		l := c.links[(start+i)%c.cfg.Connections]
 		if n := l.load(); fewest < 0 || n < fewest {
 			best, fewest = l, n
 		}

@@ -21,6 +21,9 @@ type Config struct {
 	// PreferEndpoints in programs that only watch, or that read with ReadStale: a node without a vote
 	// can serve them, close to the program and without work for the leader.
 	PreferEndpoints bool
+	// NearestReads sends watches and stale reads over a further connection, to the member with the shortest round trip, and among
+	// equals to the one with the fewest clients. The client compares the members about once a minute.
+	NearestReads bool
 	// OnlyEndpoints makes the client dial no other addresses than Endpoints, which may be those of proxies.
 	OnlyEndpoints bool
 	// Cluster is the expected name of the cluster. If empty, the client accepts the cluster that
@@ -50,6 +53,9 @@ type Config struct {
 	// must take much less time than a new session is valid. Otherwise every failure of a leader
 	// costs its clients their locks.
 	SilenceTimeout time.Duration
+	// BreakerTimeout is how long the service must have left all requests unserved before the circuit breaker opens; see
+	// ReasonCircuitOpen. It should be longer than an election. 0 means that there is no breaker.
+	BreakerTimeout time.Duration
 	// LongWait is the time after which a request for a lock logs who holds it. Unless it is positive, none does.
 	LongWait time.Duration
 	// BackoffMin and BackoffMax bound the pauses between attempts. The n-th pause is drawn
@@ -66,6 +72,7 @@ func DefaultConfig(endpoints ...string) Config {
 		DialTimeout:    3 * time.Second,
 		RequestTimeout: 10 * time.Second,
 		SilenceTimeout: time.Second,
+		BreakerTimeout: 3 * time.Second,
 		BackoffMin:     20 * time.Millisecond,
 		BackoffMax:     2 * time.Second,
 	}
@@ -105,6 +112,9 @@ func (c Config) Validate() error {
 	}
 	if c.RequestTimeout < 0 {
 		refuse("RequestTimeout must not be negative, got %v", c.RequestTimeout)
+	}
+	if c.BreakerTimeout < 0 {
+		refuse("BreakerTimeout must not be negative, got %v", c.BreakerTimeout)
 	}
 	if c.SilenceTimeout <= 0 {
 		refuse("SilenceTimeout must be positive, got %v", c.SilenceTimeout)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -50,7 +51,9 @@ type conn struct {
 	// read is closed when readOps has returned.
 	read chan struct{}
 
-	closeOnce sync.Once
+	// confirming is set while watches wait for a confirmation.
+	confirming atomic.Bool
+	closeOnce  sync.Once
 }
 
 // channel is a stream with many writers and one reader.

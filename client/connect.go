@@ -16,6 +16,9 @@ type dialResult struct {
 // connect dials the candidates one after the other: the next dial starts when one has failed, or after hedgeDelay. It
 // returns the first connection that receives a Welcome. If that names another node as the leader, the link moves there later.
 func (l *link) connect(ctx context.Context, avoid string) (*conn, error) {
+	if l.nearest {
+		return l.connectNearest(ctx, avoid, "" /* current */)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	addresses := l.client.candidates(avoid)

@@ -40,6 +40,9 @@ func (g *Grant) Convert(ctx context.Context, to Mode, opts ...LockOption) error 
 	if options.wrong != "" {
 		return &Error{Op: "convert", Path: g.Path(), Err: ErrInvalid, Detail: options.wrong}
 	}
+	if err := g.session.link.breaker.refuse(ctx, "convert", g.Path(), options.wait); err != nil && !g.Mode().Covers(to) {
+		return err
+	}
 	c, err := g.begin(ctx, to, options.wait)
 	if err != nil {
 		return err

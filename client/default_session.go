@@ -48,7 +48,7 @@ func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Contex
 func (c *Client) Acquire(ctx context.Context, path string, opts ...LockOption) (*Grant, error) {
 	began, options := c.mono().Now(), lockOptionsOf(opts)
 	for {
-		s, err := c.defaultSession.get(ctx, c)
+		s, err := c.defaultSession.getUnless(ctx, c, func() error { return c.refuseInOutage(ctx, path, options.wait) })
 		if err != nil {
 			return nil, err
 		}
@@ -66,6 +66,15 @@ func (c *Client) Acquire(ctx context.Context, path string, opts ...LockOption) (
 
 // get returns the session, and opens a new one if necessary.
 func (o *defaultSession) get(ctx context.Context, c *Client) (*Session, error) {
+	return o.getUnless(ctx, c, func() error { return nil })
+}
+
+// getUnless is get, but gives up when refuse returns an error. Callers take turns to open the session, and each turn may take the
+// RequestTimeout.
+func (o *defaultSession) getUnless(ctx context.Context, c *Client, refuse func() error) (*Session, error) {
+	if err := refuse(); err != nil {
+		return nil, err
+	}
 	select {
 	case o.sem <- struct{}{}:
 		defer func() { <-o.sem }()
@@ -78,6 +87,9 @@ func (o *defaultSession) get(ctx context.Context, c *Client) (*Session, error) {
 	}
 	if o.session != nil && o.session.accepts() {
 		return o.session, nil
+	}
+	if err := refuse(); err != nil {
+		return nil, err
 	}
 	s, err := c.NewSession(ctx, WithLabel(c.cfg.Agent))
 	if err != nil {

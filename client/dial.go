@@ -94,6 +94,8 @@ func (l *link) unreachable(err error) {
 type searchGoal struct {
 	// leader is the leader's address, if a node has named it.
 	leader string
+	// nearer selects a node that is clearly nearer or less loaded.
+	nearer bool
 	// informed selects any node that knows a leader other than the current node.
 	informed bool
 	// silent selects any other node, unless the current one answers in the meantime. heard is when it last did. With pinged, the
@@ -111,9 +113,9 @@ func (g searchGoal) answeredLocked(n *conn) bool {
 }
 
 // followLeader looks for a connection to the leader unless n already has one, or the client prefers its
-// endpoints.
+// endpoints or the nearest node.
 func (l *link) followLeader(n *conn, leader *lockstepv1.Member) {
-	if !l.client.mayDial(leader.GetAddress()) || leader.GetNode() == n.node() || l.client.cfg.PreferEndpoints {
+	if !l.client.mayDial(leader.GetAddress()) || leader.GetNode() == n.node() || l.client.cfg.PreferEndpoints || l.nearest {
 		return
 	}
 	l.seek(n, searchGoal{leader: leader.GetAddress()})
@@ -126,7 +128,7 @@ func (l *link) handleProblem(n *conn, p *lockstepv1.Problem) {
 		l.mu.Lock()
 		missed := l.missed
 		l.mu.Unlock()
-		if !missed { // else another node may reach the leader, although this client and n do not
+		if !missed && !l.nearest { // else another node may reach the leader, although this client and n do not
 			l.followLeader(n, leader)
 			return
 		}
@@ -165,9 +167,12 @@ func (l *link) reach(n *conn, g searchGoal) *conn {
 	}
 	var better *conn
 	var err error
-	if g.leader != "" {
+	switch {
+	case g.leader != "":
 		better, err = l.openConn(l.ctx, g.leader)
-	} else {
+	case g.nearer:
+		better, err = l.connectNearest(l.ctx, "" /* avoid */, n.node())
+	default:
 		better, err = l.connect(l.ctx, n.address)
 	}
 	if err != nil {
@@ -218,7 +223,7 @@ func (l *link) search(n *conn, g searchGoal) {
 		better = nil
 	}
 	l.seeking, l.missed = false, better == nil && g.leader != "" && l.conn == n
-	if l.conn != n || g.answeredLocked(n) {
+	if l.conn != n || g.nearer || g.answeredLocked(n) {
 		l.seekTries = 0 // false alarms must not delay the search after a true one
 	}
 	l.seekAfter = l.client.mono().Now().Add(minSeekBackoff/2 + pause(l.seekTries, minSeekBackoff, maxSeekBackoff, l.client.rng.draw))

@@ -94,6 +94,10 @@ const (
 	// ReasonLimit: a limit of the service is reached. Error.Limit names the limit, and
 	// Error.RetryAfter suggests when to try again.
 	ReasonLimit Reason = "a limit of the service is reached"
+	// ReasonCircuitOpen: the service is known to be down, so the call has failed at once and has sent nothing. This happens to
+	// requests for locks with WithWait, and to requests for locks, new sessions and linearizable reads whose context has a deadline.
+	// It ends when a probe in the background succeeds. Nothing that keeps, writes under or frees a lock fails in this way.
+	ReasonCircuitOpen Reason = "the service is down, and the circuit breaker is open"
 	// ReasonTooStale: the node cannot show that its state is as fresh as ReadStale requires.
 	ReasonTooStale Reason = "the node's state is too stale"
 	// ReasonCompacted: the service no longer keeps the events that a watch asked for. Watch yields

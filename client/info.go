@@ -1,6 +1,9 @@
 package client
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // GrantInfo describes a grant: one owner's hold on a lock.
 type GrantInfo struct {
@@ -84,6 +87,14 @@ type LockInfo struct {
 	Now LogTime `json:"now_ns"`
 	// Value is nil if the lock has none.
 	Value *Value `json:"value,omitempty"`
+}
+
+// Clone returns a copy that shares no memory with l.
+func (l LockInfo) Clone() LockInfo {
+	l.Holders = slices.Clone(l.Holders)
+	l.LockDelays = slices.Clone(l.LockDelays)
+	l.Value = l.Value.clone()
+	return l
 }
 
 // SessionInfo describes a session as recorded in the log.
@@ -211,13 +222,25 @@ func (r EndReason) MarshalText() ([]byte, error) { return []byte(r.String()), ni
 //lockstep:enum Event
 type EventKind uint8
 
-// EventListing: Locks. It is not an event of the log: a watch with WatchListing begins with it.
-const EventListing EventKind = 255
+// These are not events of the log.
+const (
+	// EventListing: Locks. A watch with WatchListing begins with it.
+	EventListing EventKind = 255
+	// EventConfirmed: the watch is current; see WatchConfirm.
+	EventConfirmed EventKind = 254
+	// EventUnconfirmed: the watch may be behind, but loses nothing. The event has no position.
+	EventUnconfirmed EventKind = 253
+)
 
 // String returns the kind in words.
 func (k EventKind) String() string {
-	if k == EventListing {
+	switch k { //nolint:exhaustive // the others are generated
+	case EventListing:
 		return "listing"
+	case EventConfirmed:
+		return "confirmed"
+	case EventUnconfirmed:
+		return "unconfirmed"
 	}
 	if int(k) < len(eventKindNames) && eventKindNames[k] != "" {
 		return eventKindNames[k]

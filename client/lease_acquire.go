@@ -64,6 +64,9 @@ func (c *Client) AcquireLease(ctx context.Context, r LeaseRequest, opts ...LockO
 	if ctx.Err() != nil {
 		return nil, notSent(ctx, "acquire", r.Path, ErrTimeout)
 	}
+	if err := c.links[0].breaker.refuse(ctx, "acquire", r.Path, options.wait); err != nil {
+		return nil, err
+	}
 	l := c.Lease(r.Secret)
 	if err := l.acquire(ctx, r.message(&options)); err != nil {
 		return nil, err

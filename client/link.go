@@ -23,7 +23,9 @@ import (
 type link struct {
 	client *Client
 	index  int
-	ctx    context.Context
+	// nearest is set if the link prefers the nearest node to the leader.
+	nearest bool
+	ctx     context.Context
 	// ready is closed with the first Welcome. failures reports rounds of dialling that reached no
 	// node, if anybody listens.
 	ready    chan struct{}
@@ -54,6 +56,10 @@ type link struct {
 	seekTries int
 	seekAfter time.Time
 	checkAt   time.Time
+	// surveyAt is when a link to the nearest node next compares the nodes.
+	surveyAt time.Time
+
+	breaker breaker
 }
 
 func newLink(c *Client, index int) *link {
@@ -129,7 +135,7 @@ func (l *link) adopt(c *conn) {
 	l.why = nil
 	c.heard = now
 	l.noteRoundLocked(nil)
-	l.checkAt = now.Add(leaderCheckInterval)
+	l.checkAt, l.surveyAt = now.Add(leaderCheckInterval), now.Add(surveyInterval)
 	c.beats, c.read = newBeats(), make(chan struct{})
 	if !l.readied {
 		l.readied = true
@@ -316,6 +322,7 @@ func (l *link) close() []*Session {
 		return nil
 	}
 	l.closed = true
+	l.breaker.servedLocked() // callers must learn that the client is closed
 	orphans := l.settleAllLocked(nil)
 	if l.retryTimer != nil {
 		l.retryTimer.Stop()

@@ -39,6 +39,9 @@ func (l *link) dispatch(c *call, n *conn, f *lockstepv1.NodeFrame) {
 	}
 	l.observeAnswer(c, n, f)
 	p := f.GetProblem()
+	if c.showsService(p) {
+		l.noteServed()
+	}
 	if p == nil {
 		if l.settle(c) {
 			c.handler.answered(c, f, nil)
@@ -80,7 +83,9 @@ func (l *link) again(c *call, p *lockstepv1.Problem, why error, uncertain bool) 
 	c.problem, c.heard = why, false
 	c.uncertain = c.uncertain || uncertain
 	c.notBefore = now.Add(max(l.client.backoffFor(c.tries), time.Duration(p.GetRetryAfterNs())))
-	c.tries++
+	if _, probes := c.handler.(*breakerProbe); !probes || c.tries < maxProbeTries {
+		c.tries++
+	}
 	if l.failOrphanLocked(c) || l.closed {
 		return
 	}
@@ -143,6 +148,7 @@ func (l *link) feed(n *conn, f *lockstepv1.NodeFrame) (applied bool) {
 	}
 	l.mu.Lock()
 	n.hearLocked()
+	l.breaker.servedLocked()
 	s := l.sessions[id]
 	bound := s != nil && s.bound == n
 	l.mu.Unlock()

@@ -94,7 +94,13 @@ func (l *Lock) check(ctx context.Context, o *lockOptions) error {
 	if detail != "" {
 		return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Detail: detail}
 	}
-	return l.refuseNested(ctx, o)
+	if err := l.refuseNested(ctx, o); err != nil {
+		return err
+	}
+	if err := l.session.link.breaker.refuse(ctx, "acquire", l.path, o.wait); err != nil && l.session.accepts() {
+		return err
+	}
+	return nil
 }
 
 // Grant is one acquisition of a lock. It is safe for concurrent use.

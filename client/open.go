@@ -85,6 +85,10 @@ func (o *openOptions) config(found *locate.Found) Config {
 	cfg.Cluster, cfg.Agent, cfg.Connections = found.Cluster.Value, cmp.Or(o.agent, self()), o.connections
 	cfg.PreferEndpoints, cfg.InBackground = o.preferEndpoints, o.inBackground
 	cfg.OnlyEndpoints = found.OnlyEndpoints.Value == "true"
+	cfg.NearestReads = o.nearestReads
+	if o.breakerTimeout != nil {
+		cfg.BreakerTimeout = *o.breakerTimeout
+	}
 	if o.logger != nil {
 		cfg.LongWait = 10 * time.Second
 	}

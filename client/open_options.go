@@ -41,6 +41,8 @@ type openOptions struct {
 	endpoints         []string
 	preferEndpoints   bool
 	onlyEndpoints     bool
+	nearestReads      bool
+	breakerTimeout    *time.Duration
 	serverName        string
 	pem               *locate.PEM
 	ca, cert, key     string
@@ -65,6 +67,16 @@ func WithEndpoints(addresses ...string) Option {
 // answers. It is meant for programs that only watch, or that read with ReadStale. Replicas, which have no
 // vote, can serve them. Without this option, the client prefers the leader.
 func WithPreferredEndpoints() Option { return func(o *openOptions) { o.preferEndpoints = true } }
+
+// WithNearestReads sends watches and stale reads to the member with the shortest round trip, and among equals to the one with the
+// fewest clients. Commands and linearizable reads still go to the leader, and so does a read for which that member is too stale.
+func WithNearestReads() Option { return func(o *openOptions) { o.nearestReads = true } }
+
+// WithBreakerTimeout sets how long an outage must last before calls with a time limit fail at once; see ReasonCircuitOpen. The
+// default is 3 seconds. 0 turns the circuit breaker off.
+func WithBreakerTimeout(d time.Duration) Option {
+	return func(o *openOptions) { o.breakerTimeout = &d }
+}
 
 // WithOnlyEndpoints makes the client connect to its endpoints alone, and never to the addresses that nodes tell it. Use it behind a
 // load balancer, an ingress or a tunnel.

@@ -57,6 +57,9 @@ func (c *Client) NewSession(ctx context.Context, opts ...SessionOption) (*Sessio
 	secret := make([]byte, secretBytes)
 	c.rng.fill(secret)
 	o := c.newOpening("open session", secret)
+	if err := o.opens.link.breaker.refuse(ctx, o.op, "", noLimit); err != nil {
+		return nil, err
+	}
 	opens := &lockstepv1.OpenSession{
 		Secret: secret, TtlNs: int64(options.ttl), GraceNs: int64(options.grace), Label: cmp.Or(options.label, c.cfg.Agent),
 	}

@@ -245,6 +245,21 @@ type watchOptions struct {
 	exact   bool
 	after   *Position
 	listing bool
+	confirm time.Duration
+	// wrong says what is wrong with the options. It is empty if nothing is.
+	wrong string
+}
+
+// WatchConfirm tells an idle watch from a dead one. At the start and after each interval, the client asks for proof that the watch
+// has had the events of all commands that were acknowledged until then. The watch yields EventConfirmed after those events. It yields
+// EventUnconfirmed for each interval in which no node could prove it. Each proof counts as a request.
+func WatchConfirm(interval time.Duration) WatchOption {
+	return func(o *watchOptions) {
+		o.confirm = interval
+		if interval <= 0 {
+			o.wrong = fmt.Sprintf("the interval of WatchConfirm must be positive, got %v", interval)
+		}
+	}
 }
 
 // WatchExact restricts the watch to the path itself, without the locks below it.

@@ -124,7 +124,7 @@ func (l *link) checkNode(n *conn, last sweepMode, maxSilence time.Duration) (dea
 	}
 	_, owesHeartbeat := n.beats.oldest()
 	owes := owesHeartbeat || n.owesLocked()
-	if len(n.pending) > 0 && !owes { // only leases wait
+	if !owes && (len(n.pending) > 0 || n.confirming.Load()) { // only leases or watches wait
 		maxSilence = waitingPingAfter
 	}
 	if n.detector.tick(last, owes, maxSilence) {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 
@@ -94,9 +95,20 @@ func read[A any](
 		ctx, cancel = c.withTimeout(ctx, o.timeout)
 		defer cancel()
 	}
-	q := newQuery(op, path)
-	q.frame.Body = frame.GetBody()
-	return ask(ctx, c.links[0], q, get)
+	send := func(l *link) (*A, error) {
+		q := newQuery(op, path)
+		q.frame.Body, q.stale = frame.GetBody(), o.stale != nil
+		if err := l.breaker.refuse(ctx, op, path, noLimit); err != nil && q.needsLeader() {
+			return nil, err
+		}
+		return ask(ctx, l, q, get)
+	}
+	if o.stale != nil && c.reader.nearest {
+		if answer, err := send(c.reader); !errors.Is(err, ReasonTooStale) {
+			return answer, err
+		}
+	}
+	return send(c.links[0])
 }
 
 // List is a listing that is fetched page by page while its items are used. It must not be used

@@ -63,7 +63,7 @@ func (h *watchHub) failAll(why error) {
 }
 
 func (h *watchHub) failAllLocked(why error) {
-	for w := range h.all {
+	for w := range h.allLocked() {
 		w.failLocked(why)
 	}
 }

@@ -133,6 +133,7 @@ func (w *swarm) work(ctx context.Context, t *testing.T, c *process) {
 			cancel()
 			if err != nil {
 				w.note(err)
+				<-mono.After(50 * time.Millisecond) // the circuit breaker may be open
 				continue
 			}
 			session = s

@@ -54,7 +54,9 @@ func (l *link) sweep(last sweepMode) sweepMode {
 	l.mu.Lock()
 	var late []*call
 	rejected := l.rejected
+	unserved := false
 	check := func(c *call) {
+		unserved = unserved || !c.settled && c.needsLeader()
 		if !c.settled && c.isLate(now, rejected) {
 			if c.problem == nil {
 				c.problem = l.why
@@ -78,7 +80,11 @@ func (l *link) sweep(last sweepMode) sweepMode {
 	sessions := slices.Collect(maps.Values(l.sessions))
 	l.mu.Unlock()
 
+	if unserved && rejected == nil {
+		l.noteUnserved(last.interval())
+	}
 	if rejected != nil {
+		l.noteServed() // callers must learn that the cause is their certificate
 		l.watches.failAll(rejected)
 	}
 	for _, c := range late {
@@ -106,6 +112,9 @@ func (l *link) sweep(last sweepMode) sweepMode {
 	}
 	if ask {
 		l.queryLeader(n)
+	}
+	if l.nearest {
+		l.surveyIfDue(n, now)
 	}
 	return next
 }

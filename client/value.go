@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"strconv"
 	"unicode/utf8"
 
@@ -39,6 +40,13 @@ type Value struct {
 	Version Version
 	// Grant is the token of the grant whose end clears the value, 0 if the value stays.
 	Grant Token
+}
+
+func (v *Value) clone() *Value {
+	if v == nil {
+		return nil
+	}
+	return &Value{Data: slices.Clone(v.Data), Version: v.Version, Grant: v.Grant}
 }
 
 // valueJSON is the JSON form of a Value: UTF-8 as text, other bytes in base64.

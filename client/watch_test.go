@@ -259,7 +259,7 @@ func TestSlowWatchIsHaltedAndMissesNothing(t *testing.T) {
 		for i, token := range slow {
 			require.EqualValues(t, i+1, token)
 		}
-		assert.Greater(t, len(w.starts), 2, "it was started again")
+		assert.Greater(t, len(w.starts), 1, "both watches shared a start, and the slow one needed another")
 	})
 }
 

@@ -39,6 +39,7 @@ var sentinels = []struct {
 	{client.ErrInvalid, "ErrInvalid"},
 	{client.ReasonCompacted, "ErrHistoryGone"},
 	{client.ReasonClosed, "ErrClosed"},
+	{client.ReasonCircuitOpen, "ErrCircuitOpen"},
 	{client.ErrUnavailable, "ErrUnavailable"},
 }
 

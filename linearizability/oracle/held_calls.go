@@ -33,6 +33,12 @@ func (k *keeping) returned(l history.Line, e history.Return) {
 		if (c.Operation == history.OpAcquire || c.Operation == history.OpTry) && c.And == "" {
 			k.inItsPlace(begun, l, c)
 		}
+	case "ErrCircuitOpen":
+		k.checked()
+		keeps := c.Operation == history.OpRelease || c.Operation == history.OpExtendLease || c.Operation == history.OpReleaseLease
+		if keeps || c.Operation == history.OpAcquire && c.Wait < 0 && c.Timeout == 0 {
+			k.broke([]uint64{begun.Seq, l.Seq}, "the circuit breaker of %s stops its %v, which must go on: %s", c.Worker, c.Operation, e.Detail)
+		}
 	case "ErrTimeout", "ErrUnavailable":
 		if e.Outcome != history.OutcomeClosed && (c.Operation == history.OpAcquire || c.Operation == history.OpConvert) {
 			k.inTime(begun, l, c, e)

@@ -28,6 +28,8 @@ type Connector struct {
 	Timeout time.Duration
 	// AnyNode keeps the client on the nodes of --endpoints. Commands that every node can serve set it.
 	AnyNode bool
+	// Nearest sends watches and stale reads to the nearest node.
+	Nearest bool
 	// Label names this process in the audit log. If it is empty, the program's version does.
 	Label string
 
@@ -72,12 +74,16 @@ func (conn *Connector) OpenPool(ctx context.Context, connections int) (*client.C
 	options := []client.Option{
 		client.WithAgent(cmp.Or(conn.Label, version.Agent("lockstep"))), client.WithRequestTimeout(conn.Timeout),
 		client.WithConnections(connections),
+		client.WithBreakerTimeout(0), // --timeout says how long to try
 		client.WithDataDir(conn.Target.DataDir), client.WithTLSFiles(conn.Target.CA, conn.Target.Cert, conn.Target.Key),
 		client.WithConfigFile(conn.Target.ConfigFile), client.WithCluster(conn.Target.Cluster),
 		client.WithTransport(conn.Target.Transport),
 	}
 	if conn.AnyNode && len(conn.Target.Endpoints) > 0 {
 		options = append(options, client.WithPreferredEndpoints())
+	}
+	if conn.Nearest {
+		options = append(options, client.WithNearestReads())
 	}
 	if conn.verbose {
 		options = append(options, client.WithLogger(slog.New(slog.NewTextHandler(conn.log, &slog.HandlerOptions{Level: slog.LevelDebug}))))

@@ -39,6 +39,7 @@ replica.`,
 	flags.StringVar(&from, "from", "", "resume after this position, such as 1042.1 (default: start now)")
 	flags.BoolVar(&listing, "listing", false, "begin with a list of the locks that are held now")
 	flags.BoolVar(&exact, "exact", false, "watch only the path itself, not the locks below it")
+	flags.BoolVar(&conn.Nearest, "nearest", false, "use the node with the shortest round trip")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var options []client.WatchOption
 		if exact {
@@ -72,8 +73,7 @@ func watch(
 		return err
 	}
 	defer c.Close()
-	go cli.ReportOutages(ctx, out, c)
-	for event, err := range c.Watch(ctx, prefix, options...) {
+	for event, err := range cli.Watch(ctx, c, out, prefix, options...) {
 		var gap *client.CompactedError
 		switch {
 		case errors.As(err, &gap):

@@ -31,8 +31,7 @@ func followValue(ctx context.Context, conn *cli.Connector, out cli.Output, path 
 	if err := printChange(out, *flags.Format, path, shown); err != nil {
 		return err
 	}
-	go cli.ReportOutages(ctx, out, c)
-	for e, err := range c.Watch(ctx, path, client.WatchExact(), client.WatchAfter(read.Position)) {
+	for e, err := range cli.Watch(ctx, c, out, path, client.WatchExact(), client.WatchAfter(read.Position)) {
 		var value *client.Value
 		switch gap, isGap := errors.AsType[*client.CompactedError](err); {
 		case isGap:

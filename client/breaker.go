@@ -1,0 +1,112 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// maxProbeTries caps the growth of the pauses between probes, so that the end of an outage is noticed soon.
+const maxProbeTries = 5
+
+// breaker is the circuit breaker of a link. Slow requests alone do not open it: it sends a probe, and opens if that stays unanswered,
+// too. The link repeats the probe like any call, so no caller's request has to find out whether the service is back.
+type breaker struct {
+	// unserved is how long calls have waited since a leader last served one. It adds up the planned intervals of sweeps, so that a
+	// pause of this process does not count. It is guarded by link.mu, like probe.
+	unserved time.Duration
+	probe    *breakerProbe
+	// open is nil while the breaker is closed.
+	open atomic.Pointer[Error]
+}
+
+// refuse returns an error if the breaker is open, and the caller's wait or context has a limit.
+func (b *breaker) refuse(ctx context.Context, op, path string, wait time.Duration) error {
+	open := b.open.Load()
+	if open == nil {
+		return nil
+	}
+	if _, limited := ctx.Deadline(); !limited && wait == noLimit {
+		return nil
+	}
+	return withOp(op, path, open)
+}
+
+// refuseInOutage is refuse for an acquire whose link is not known yet.
+func (c *Client) refuseInOutage(ctx context.Context, path string, wait time.Duration) error {
+	for _, l := range c.links {
+		if err := l.breaker.refuse(ctx, "acquire", path, wait); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// servedLocked closes the breaker.
+func (b *breaker) servedLocked() {
+	if b.unserved != 0 {
+		b.unserved = 0
+		b.open.Store(nil)
+	}
+}
+
+func (l *link) noteServed() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.breaker.servedLocked()
+}
+
+// noteUnserved records that calls have waited for a leader during another sweep.
+func (l *link) noteUnserved(elapsed time.Duration) {
+	timeout, b := l.client.cfg.BreakerTimeout, &l.breaker
+	l.mu.Lock()
+	b.unserved += elapsed
+	var send *breakerProbe
+	opened := false
+	switch {
+	case l.closed || timeout == 0 || b.unserved < timeout/3:
+	case b.probe == nil || b.probe.settled:
+		send = newBreakerProbe()
+		b.probe = send
+	case b.unserved >= timeout:
+		why := unavailable(cmp.Or(l.why, b.probe.problem))
+		why.Reason = ReasonCircuitOpen
+		opened = b.open.Swap(why) == nil
+	}
+	l.mu.Unlock()
+	if send != nil {
+		l.submit(&send.call)
+	}
+	if opened {
+		l.client.log.Warn("the service is down; calls with a time limit fail at once until it is back", "link", l.index)
+	}
+}
+
+// breakerProbe is the cheapest request that needs a quorum, and that every principal may send.
+type breakerProbe struct{ call }
+
+func newBreakerProbe() *breakerProbe {
+	p := new(breakerProbe)
+	p.handler = p
+	p.frame.Body = &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}
+	return p
+}
+
+// answered implements handler. Like any answer of a leader, this one has closed the breaker on its way.
+func (*breakerProbe) answered(*call, *lockstepv1.NodeFrame, error) {}
+
+// overdue implements handler.
+func (*breakerProbe) overdue(*call) bool { return false }
+
+// showsService reports whether an answer to the call is no sign of an outage. A principal beyond its quota is not in one.
+func (c *call) showsService(p *lockstepv1.Problem) bool {
+	if p == nil {
+		return c.needsLeader() && c.frame.GetBindSession() == nil // a leader binds without a quorum
+	}
+	what, _ := classify(p)
+	_, probes := c.handler.(*breakerProbe)
+	return probes && (what == actionFail || p.GetCode() == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED)
+}

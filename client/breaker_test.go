@@ -1,0 +1,127 @@
+package client_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/nodes/nodestest"
+)
+
+func errOf[T any](_ T, err error) error { return err }
+
+func TestBreakerOpensInAnOutage(t *testing.T) {
+	for name, outage := range map[string]func(c *cluster, node, host string){
+		"no quorum": func(c *cluster, node, _ string) {
+			for _, other := range c.Names() {
+				if other != node {
+					c.Net().Partition(node, other)
+				}
+			}
+		},
+		"no answer": func(c *cluster, node, host string) { c.Net().Partition(node, host) },
+	} {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { breakerOpens(t, outage) }) })
+	}
+}
+
+func breakerOpens(t *testing.T, outage func(c *cluster, node, host string)) {
+	t.Helper()
+	c, ctx := start(t, nodestest.Config{}), t.Context()
+	cl, host := c.connect(t)
+	limited, cancel := context.WithTimeout(ctx, time.Hour)
+	defer cancel()
+	s := session(t, cl, client.WithTTL(time.Minute))
+	kept, err := s.Lock("/kept", client.WithMode(client.ModeShared)).Acquire(ctx)
+	require.NoError(t, err)
+	freed, err := s.Lock("/freed").Acquire(ctx)
+	require.NoError(t, err)
+	lease, err := cl.AcquireLease(ctx, client.LeaseRequest{Path: "/leased"})
+	require.NoError(t, err)
+	for _, node := range c.Names() {
+		outage(c, node, host)
+	}
+	require.ErrorIs(t, errOf(s.Lock("/a").TryAcquire(ctx)), client.ErrUnavailable)
+
+	began := mono.Now()
+	for i, err := range []error{
+		errOf(s.Lock("/a").TryAcquire(ctx)),
+		errOf(s.Locks([]client.LockRequest{{Path: "/a"}, {Path: "/b"}}).Acquire(limited)),
+		errOf(cl.Acquire(ctx, "/a", client.WithWait(time.Minute))),
+		errOf(cl.AcquireLease(ctx, client.LeaseRequest{Path: "/a"}, client.WithWait(0))),
+		errOf(cl.NewSession(limited)),
+		errOf(cl.Value(limited, "/a")),
+		kept.Upgrade(limited),
+	} {
+		require.ErrorIs(t, err, client.ReasonCircuitOpen, "call %d", i)
+		require.ErrorIs(t, err, client.ErrUnavailable)
+		require.NotErrorIs(t, err, client.ErrOutcomeUnknown)
+	}
+	require.Zero(t, mono.Since(began))
+
+	goesOn := make(chan error, 3)
+	go func() { goesOn <- freed.Release(limited) }()
+	go func() { goesOn <- lease.Extend(limited, time.Minute) }()
+	go func() { goesOn <- errOf(cl.Acquire(ctx, "/patient")) }()
+	synctest.Wait()
+	c.Net().HealAll()
+	for range cap(goesOn) {
+		require.NoError(t, <-goesOn)
+	}
+	require.NoError(t, errOf(s.Lock("/freed").TryAcquire(ctx)))
+	require.True(t, kept.Held())
+}
+
+func TestBreakerClosesByItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, nodestest.Config{})
+		cl, _ := c.connect(t)
+		read := func(opts ...client.ReadOption) error {
+			return errOf(cl.Value(t.Context(), "/a", append(opts, client.ReadPageTimeout(500*time.Millisecond))...))
+		}
+		followers := c.Followers()
+		<-mono.After(time.Second)
+		require.NoError(t, read())
+		for _, node := range followers {
+			c.Crash(node)
+		}
+		for range 8 { // no single call lasts long enough to show an outage
+			require.Error(t, read())
+		}
+		require.ErrorIs(t, read(), client.ReasonCircuitOpen)
+		<-mono.After(time.Minute)
+		require.NoError(t, read(client.ReadStale(client.AnyAge)))
+		require.ErrorIs(t, read(), client.ReasonCircuitOpen)
+		c.Restart(followers[0])
+		c.Leader()
+		<-mono.After(time.Second)
+		require.NoError(t, read())
+	})
+}
+
+func TestBreakerIgnoresElectionsAndQuotas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, nodestest.Config{})
+		cl, _ := c.connect(t)
+		tries := func() {
+			for range 60 {
+				go func() {
+					assert.NotErrorIs(t, errOf(cl.Acquire(t.Context(), "/a", client.WithWait(0))), client.ReasonCircuitOpen)
+				}()
+				<-mono.After(100 * time.Millisecond)
+			}
+		}
+		require.NoError(t, errOf(cl.Acquire(t.Context(), "/a")))
+		c.Crash(c.Leader())
+		tries()
+		require.NoError(t, admin.New(cl).SetACL(t.Context(), admin.ACL{Quotas: []admin.Quota{{Principal: "operator", Requests: 1}}}, 0, true))
+		tries()
+		<-mono.After(time.Minute)
+	})
+}

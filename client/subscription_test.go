@@ -1,0 +1,126 @@
+package client_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/nodes/nodestest"
+)
+
+// follow runs a watch until the test ends. It gets no further while nobody receives.
+func follow(t *testing.T, cl *client.Client, prefix string, opts ...client.WatchOption) <-chan client.Event {
+	t.Helper()
+	events := make(chan client.Event)
+	go func() {
+		defer close(events)
+		for e, err := range cl.Watch(t.Context(), prefix, opts...) {
+			if t.Context().Err() != nil || !assert.NoError(t, err) {
+				return
+			}
+			select {
+			case events <- e:
+			case <-t.Context().Done():
+			}
+		}
+	}()
+	synctest.Wait()
+	return events
+}
+
+// Watches of every kind begin at random moments. Each must get exactly the events after its start.
+func TestEqualWatchesShareASubscription(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, r := start(t, nodestest.Config{Nodes: 1, Latency: time.Millisecond}), rand.New(rand.NewPCG(1, 2))
+		writer, _ := c.connect(t)
+		require.NoError(t, admin.New(writer).SetACL(t.Context(), admin.ACL{Quotas: []admin.Quota{{Principal: "operator", Watches: 2}}}, 0, true))
+		cl, host := c.connect(t)
+		s, first := session(t, writer), follow(t, cl, "/a")
+		<-mono.After(time.Second)
+		var all []client.Event
+		write := func() {
+			require.NoError(t, errOf(s.SetValue(t.Context(), "/a", fmt.Append(nil, len(all)))))
+			all = append(all, <-first)
+		}
+		from := map[<-chan client.Event]int{}
+		for range 60 {
+			write()
+			old := r.IntN(len(all))
+			from[follow(t, cl, "/a")] = len(all)
+			from[follow(t, cl, "/a", client.WatchAfter(all[old].Position))] = old + 1
+			from[follow(t, cl, "/a", client.WatchListing())] = -1
+			if r.IntN(10) == 0 {
+				c.Net().CutConnections(host, "n1")
+			}
+		}
+		<-mono.After(time.Second)
+		write()
+		require.Equal(t, 1, c.Node("n1").Stats().Watches.Watches)
+		for events, next := range from {
+			if next < 0 {
+				listed := (<-events).Locks[0].Value
+				next = 1 + slices.IndexFunc(all, func(e client.Event) bool { return e.Value.Version == listed.Version })
+			}
+			for i := next; i < len(all); i++ {
+				data := (<-events).Value.Data
+				require.Equal(t, fmt.Sprint(i), string(data))
+				clear(data) // no other watch may notice
+			}
+		}
+	})
+}
+
+func TestSlowWatchDoesNotDelayAnEqualOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, nodestest.Config{Nodes: 1})
+		cl, _ := c.connect(t)
+		s, slow, fast := session(t, cl), follow(t, cl, "/a"), follow(t, cl, "/a")
+		<-mono.After(time.Second)
+		var positions []client.Position
+		for range client.MaxWatchBuffer + 100 {
+			require.NoError(t, errOf(s.SetValue(t.Context(), "/a", []byte("x"))))
+			positions = append(positions, (<-fast).Position)
+		}
+		for _, p := range positions {
+			require.Equal(t, p, (<-slow).Position)
+		}
+		<-mono.After(time.Second)
+		require.Equal(t, 1, c.Node("n1").Stats().Watches.Watches)
+	})
+}
+
+func TestWatchProvesThatItIsCurrent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, nodestest.Config{})
+		node := c.Followers()[0]
+		writer, _ := c.connect(t)
+		cl, _ := c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.OnlyEndpoints = []string{c.Address(node)}, true })
+		events := follow(t, cl, "/a", client.WatchConfirm(time.Second))
+		for range 3 {
+			require.Equal(t, client.EventConfirmed, (<-events).Kind)
+		}
+		c.Net().Partition(node, c.Followers()[1])
+		c.Net().Partition(node, c.Leader())
+		for range 3 {
+			require.Equal(t, client.EventUnconfirmed, (<-events).Kind)
+		}
+		require.NoError(t, errOf(writer.Acquire(t.Context(), "/a")))
+		c.Net().HealAll()
+		e := <-events
+		for e.Kind == client.EventUnconfirmed {
+			e = <-events
+		}
+		require.Equal(t, client.EventGranted, e.Kind)
+		for e.Kind != client.EventConfirmed {
+			e = <-events
+		}
+	})
+}

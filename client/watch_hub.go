@@ -1,0 +1,249 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"sync"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/transport"
+)
+
+// watchHub carries all watches of a link on one stream per connection. watchHub.mu and link.mu are
+// never held together.
+type watchHub struct {
+	link *link
+
+	mu       sync.Mutex
+	topics   map[scope]*topic
+	byWire   map[uint64]*subscription
+	conn     *conn
+	channel  *channel
+	opening  bool
+	lastID   uint64
+	closed   bool
+	confirms confirms
+}
+
+func newWatchHub(l *link) *watchHub {
+	return &watchHub{link: l, topics: make(map[scope]*topic), byWire: make(map[uint64]*subscription)}
+}
+
+// allLocked yields all watches.
+func (h *watchHub) allLocked() iter.Seq[*watch] {
+	return func(yield func(*watch) bool) {
+		for _, t := range h.topics {
+			for w := range t.watches {
+				if !yield(w) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// add starts a watch, which the caller must stop.
+func (h *watchHub) add(prefix string, o watchOptions) *watch {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	key := scope{prefix, o.exact}
+	if h.topics[key] == nil {
+		h.topics[key] = &topic{scope: key, watches: make(map[*watch]struct{})}
+	}
+	w := &watch{hub: h, topic: h.topics[key], after: o.after, replaying: o.after != nil, listing: o.listing, changed: make(chan struct{}, 1)}
+	w.topic.watches[w] = struct{}{}
+	if o.confirm > 0 {
+		w.confirmTimer, w.confirmInterval = h.link.client.mono().NewTimer(0), o.confirm
+	}
+	switch {
+	case o.wrong != "":
+		w.failLocked(invalid("watch", "%s", o.wrong))
+	case h.closed:
+		w.failLocked(&Error{Err: ErrUnavailable, Reason: ReasonClosed})
+	}
+	h.startLocked(w)
+	return w
+}
+
+func (h *watchHub) remove(w *watch) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	w.stopped = true
+	delete(w.topic.watches, w)
+	if len(w.topic.watches) == 0 {
+		delete(h.topics, w.topic.scope)
+	}
+	h.leaveLocked(w)
+}
+
+// attach resumes all watches on a new connection.
+func (h *watchHub) attach(n *conn) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.conn = n
+	for w := range h.allLocked() {
+		h.startLocked(w)
+	}
+}
+
+// detach stops using a connection.
+func (h *watchHub) detach(n *conn) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.conn == n {
+		h.detachLocked()
+	}
+}
+
+func (h *watchHub) detachLocked() {
+	if h.channel != nil {
+		h.channel.close(transport.ErrClosed)
+	}
+	h.dropChannelLocked()
+	h.conn, h.opening = nil, false
+}
+
+// close ends all watches.
+func (h *watchHub) close() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.closed = true
+	h.failAllLocked(&Error{Err: ErrUnavailable, Reason: ReasonClosed})
+}
+
+// errOldEpoch is why a connection is given up after a restore.
+var errOldEpoch = errors.New("the cluster has begun a new epoch")
+
+// restored handles a new epoch, in which the old positions are meaningless.
+func (h *watchHub) restored() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.channel != nil { // another connection has brought the news
+		h.conn.close(errOldEpoch)
+		h.detachLocked()
+	}
+	for w := range h.allLocked() {
+		if w.after != nil {
+			w.after = nil
+			w.listing = true
+			w.gone = &CompactedError{}
+		}
+	}
+}
+
+func (h *watchHub) sendLocked(m *lockstepv1.WatchRequest) {
+	if err := h.channel.out.TryEnqueueMessage(m); err != nil {
+		h.conn.close(fmt.Errorf("watches on %s: %w", h.conn.address, err))
+	}
+}
+
+// openLocked opens the stream in the background. The watches start once it is open.
+func (h *watchHub) openLocked() {
+	if h.opening {
+		return
+	}
+	h.opening = true
+	n := h.conn
+	h.link.client.running.Go(func() {
+		channel, err := n.open(transport.PurposeWatch)
+		if err != nil {
+			n.close(fmt.Errorf("watches on %s: %w", n.address, err))
+			return
+		}
+		h.mu.Lock()
+		if h.conn != n {
+			h.mu.Unlock()
+			channel.close(transport.ErrClosed)
+			return
+		}
+		h.channel, h.opening = channel, false
+		for _, t := range h.topics {
+			h.resumeLocked(t)
+		}
+		h.mu.Unlock()
+		if err := h.read(n, channel); err != nil {
+			n.close(fmt.Errorf("watches on %s: %w", n.address, err))
+		}
+	})
+}
+
+// read delivers what the node sends. It returns nil if the node refuses only this stream: the connection still works.
+func (h *watchHub) read(n *conn, ch *channel) error {
+	welcome, err := ch.readWelcome()
+	if err != nil {
+		return err
+	}
+	if h.refused(ch, welcome.GetProblem()) {
+		return nil
+	}
+	if err := h.link.client.noteWelcome(welcome); err != nil {
+		return err
+	}
+	for {
+		f := new(lockstepv1.WatchFrame)
+		if err := transport.ReadMessage(ch.frames, f); err != nil {
+			return err
+		}
+		h.link.mu.Lock()
+		n.hearLocked()
+		h.link.mu.Unlock()
+		h.received(n, f)
+		if p := f.GetUnconfirmed(); p != nil {
+			h.link.handleProblem(n, p)
+		}
+	}
+}
+
+// refused ends all watches if the node serves this client, but has no capacity for its watches or does not know such
+// streams.
+func (h *watchHub) refused(ch *channel, p *lockstepv1.Problem) bool {
+	_, why := classify(p)
+	switch p.GetCode() { //nolint:exhaustive // the others concern the whole connection
+	case lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:
+		why = &Error{Err: ErrUnavailable, Reason: ReasonLimit, Detail: p.GetDetail(), RetryAfter: time.Duration(p.GetRetryAfterNs())}
+	case lockstepv1.Code_CODE_INVALID:
+	default:
+		return false
+	}
+	ch.close(why)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.channel == ch { // else the watches have moved to another connection
+		h.dropChannelLocked()
+		h.failAllLocked(why)
+	}
+	return true
+}
+
+// dropChannelLocked forgets the stream. The next watch to start opens another one.
+func (h *watchHub) dropChannelLocked() {
+	h.channel, h.lastID = nil, 0
+	for _, s := range h.byWire {
+		h.forgetLocked(s)
+	}
+	h.endConfirmLocked()
+}
+
+// received applies one frame. Frames of subscriptions that have been stopped may still arrive and are ignored.
+func (h *watchHub) received(n *conn, f *lockstepv1.WatchFrame) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch s := h.byWire[f.GetWatch()]; {
+	case h.conn != n:
+	case f.GetConfirmed() != nil:
+		h.confirmedLocked(f.GetConfirmed())
+	case f.GetUnconfirmed() != nil:
+		h.unconfirmedLocked(f.GetUnconfirmed())
+	case s == nil:
+	case f.GetStarted() != nil && s.state == subscriptionStarting:
+		h.runLocked(s, position(f.GetStarted().GetPosition()))
+	case f.GetListing() != nil && s.state == subscriptionListing:
+		h.listedLocked(s, f.GetListing())
+	case f.GetEvents() != nil:
+		h.eventsLocked(s, f.GetEvents())
+	case f.GetEnded() != nil:
+		h.endedLocked(s, f.GetEnded())
+	}
+}

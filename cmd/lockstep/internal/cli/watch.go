@@ -1,0 +1,36 @@
+package cli
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"lockstep/client"
+)
+
+// confirmInterval is how often a watch proves that it is current. An election takes less.
+const confirmInterval = 2500 * time.Millisecond
+
+// Watch is client.Watch, and prints a note when the watch may be behind, and when it is current again. Otherwise an outage would
+// look like an idle cluster.
+func Watch(ctx context.Context, c *client.Client, out Output, prefix string, opts ...client.WatchOption) iter.Seq2[client.Event, error] {
+	return func(yield func(client.Event, error) bool) {
+		last := client.EventConfirmed
+		for event, err := range c.Watch(ctx, prefix, append(opts, client.WatchConfirm(confirmInterval))...) {
+			switch event.Kind { //nolint:exhaustive // the caller gets all others
+			case last:
+			case client.EventUnconfirmed:
+				last = event.Kind
+				out.Notef(
+					"the service has no leader, or does not answer; waiting for it; no events will be lost. To see which nodes answer: lockstep status")
+			case client.EventConfirmed:
+				last = event.Kind
+				out.Notef("the service is available again")
+			default:
+				if !yield(event, err) {
+					return
+				}
+			}
+		}
+	}
+}
