@@ -1,0 +1,284 @@
+package cache_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/cache"
+	"lockstep/client/clienttest"
+	"lockstep/nodes"
+	"lockstep/nodes/nodestest"
+)
+
+var clock = clockwork.NewRealClock() // virtual, in synctest
+
+// bed is a cluster with a writer, and a reader that watches at a follower.
+type bed struct {
+	*clienttest.Cluster
+	t              *testing.T
+	writer, reader *client.Client
+	session        *client.Session
+	// host is that of the reader, and near the node of its watches.
+	host, near string
+}
+
+func inBed(t *testing.T, f func(t *testing.T, b *bed)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		tune := func(cfg *nodes.Config) { cfg.Watches.Events = 128 }
+		b := &bed{Cluster: clienttest.Start(t, nodestest.Config{Latency: 5 * time.Millisecond, Tune: tune}), t: t}
+		b.near, b.session = b.Followers()[0], b.Session(t)
+		b.writer, _ = b.Connect(t)
+		network, host := b.Client("reader")
+		b.Net().SetLatency(host, b.near, 0)
+		cfg := client.DefaultConfig(b.Address(b.Leader()))
+		cfg.NearestReads = true
+		reader, err := client.New(t.Context(), cfg, client.Deps{Network: network, Clocks: b.Clocks(), Rand: rand.New(rand.NewPCG(1, 1))})
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = reader.Close() })
+		b.reader, b.host = reader, host
+		clock.Sleep(time.Second)
+		f(t, b)
+	})
+}
+
+func (b *bed) cache(prefix string, opts ...cache.Option) *cache.Cache {
+	k := cache.New(b.reader, prefix, opts...)
+	b.t.Cleanup(func() { _ = k.Close() })
+	return k
+}
+
+func (b *bed) set(path, data string) {
+	b.t.Helper()
+	require.NoError(b.t, errOf(b.session.SetValue(b.t.Context(), path, []byte(data))))
+}
+
+func (b *bed) value(k *cache.Cache, path string) string {
+	b.t.Helper()
+	v, err := k.Value(b.t.Context(), path)
+	assert.NoError(b.t, err)
+	defer clear(v.Data) // the cache must not notice
+	return string(v.Data)
+}
+
+func (b *bed) cutOff() {
+	for _, node := range b.Names() {
+		b.Net().Partition(b.host, node)
+	}
+}
+
+// allow lets the reader read only these paths.
+func (b *bed) allow(paths ...string) {
+	access, err := admin.New(b.writer).Access(b.t.Context())
+	require.NoError(b.t, err)
+	list := admin.ACL{Rules: []admin.AccessRule{{Principal: "operator", Path: "/", Rights: admin.RightAdmin}}}
+	for _, path := range paths {
+		list.Rules = append(list.Rules, admin.AccessRule{Principal: "reader", Path: path, Rights: admin.RightRead})
+	}
+	require.NoError(b.t, admin.New(b.writer).SetACL(b.t.Context(), list, access.Version, false))
+}
+
+func requests(c *clienttest.Cluster) (sum uint64) {
+	for _, node := range c.Names() {
+		sum += c.Node(node).Stats().Requests
+	}
+	return sum
+}
+
+func errOf[T any](_ T, err error) error { return err }
+
+func TestReadsCauseOnlyRenewals(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.set("/s/a", "one")
+		k, before := b.cache("/s"), requests(b.Cluster)
+		var readers sync.WaitGroup
+		for range 10 {
+			readers.Go(func() {
+				for range 500 {
+					assert.Equal(t, "one", b.value(k, "/s/a"))
+					assert.Empty(t, b.value(k, "/s/absent"))
+					clock.Sleep(10 * time.Millisecond)
+				}
+			})
+		}
+		readers.Wait()
+		require.EqualValues(t, 2, k.Stats().Loads)
+		require.EqualValues(t, 2+6, requests(b.Cluster)-before, "a proof at the start, and about each second")
+		clock.Sleep(3 * time.Second)
+		require.EqualValues(t, 2+6, requests(b.Cluster)-before, "an idle cache renews nothing")
+		require.Equal(t, "one", b.value(k, "/s/a"))
+		require.EqualValues(t, 2, k.Stats().Loads, "the entries outlast their proof")
+	})
+}
+
+// After a sync, a cache that is too small for everything must agree with the cluster.
+func TestProp_CacheAgreesWithTheCluster(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		const maxBytes = 6000
+		k, r := b.cache("/", cache.Bound(time.Hour), cache.MaxBytes(maxBytes)), rand.New(rand.NewPCG(2, 3))
+		paths := []string{"/a", "/a/b", "/a/b/c", "/a-b", "/a0", "/ab", "/a/b-c", "/"}
+		timeless := func(locks []client.LockInfo, err error) []client.LockInfo {
+			require.NoError(t, err)
+			for i := range locks {
+				locks[i].Now, locks[i].LastToken = 0, 0
+			}
+			return locks
+		}
+		var held []*client.Grant
+		for range 600 {
+			switch path := paths[r.IntN(len(paths)-1)]; r.IntN(10) {
+			case 0:
+				_, _ = b.session.SetValue(t.Context(), path, []byte("value")[:r.IntN(3)]) // refused while it is held
+			case 1:
+				if g, err := b.session.Lock(path).TryAcquire(t.Context()); err == nil {
+					held = append(held, g)
+				}
+			case 2:
+				for _, g := range held {
+					require.NoError(t, g.Release(t.Context()))
+				}
+				held = nil
+			}
+			require.NoError(t, k.Sync(t.Context()))
+			path := paths[r.IntN(len(paths))]
+			want := timeless(b.writer.ListLocks(t.Context(), path).Collect())
+			if r.IntN(2) == 0 {
+				require.Equal(t, want, timeless(k.List(t.Context(), path)))
+				continue
+			}
+			if len(want) == 0 || want[0].Path != path {
+				want = []client.LockInfo{{Path: path, State: client.LockFree}}
+			}
+			lock, err := k.Lock(t.Context(), path)
+			require.Equal(t, want[:1], timeless([]client.LockInfo{lock}, err))
+			require.LessOrEqual(t, k.Stats().Bytes, maxBytes)
+		}
+		require.Greater(t, k.Stats().Hits, uint64(200))
+	})
+}
+
+func TestCacheThatIsCutOffFailsAndRecovers(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.set("/s/a", "one")
+		k := b.cache("/s")
+		b.value(k, "/s/a")
+		b.cutOff()
+		b.set("/s/a", "two")
+		require.Equal(t, "one", b.value(k, "/s/a"))
+		clock.Sleep(cache.DefaultBound)
+		require.ErrorIs(t, errOf(k.Value(t.Context(), "/s/a")), client.ErrUnavailable)
+		require.ErrorIs(t, k.Sync(t.Context()), client.ErrUnavailable)
+		limited, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		require.ErrorIs(t, errOf(k.Value(limited, "/s/a")), client.ReasonCircuitOpen)
+		for range 200 { // the nodes forget the event
+			b.set("/s/other", "x")
+		}
+		b.Net().HealAll()
+		require.NoError(t, k.Sync(t.Context()))
+		require.Equal(t, "two", b.value(k, "/s/a"))
+	})
+}
+
+func TestAnswersNeverGoBack(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		k := b.cache("/s")
+		require.Empty(t, b.value(k, "/s/a"))
+		b.Net().SetLatency(b.near, b.host, 200*time.Millisecond)
+		b.set("/s/a", "one")
+		locks, err := k.List(t.Context(), "/s")
+		require.NoError(t, err)
+		require.Len(t, locks, 1)
+		require.Equal(t, "one", b.value(k, "/s/a"))
+	})
+}
+
+func TestLateAnswerIsNeitherKeptNorShared(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		k := b.cache("/s")
+		require.NoError(t, k.Sync(t.Context()))
+		b.Net().SetLatency(b.Leader(), b.host, 250*time.Millisecond)
+		go func() { assert.Empty(t, b.value(k, "/s/a")) }()
+		clock.Sleep(80 * time.Millisecond)
+		b.set("/s/a", "one")
+		require.NoError(t, k.Sync(t.Context()))
+		require.Equal(t, "one", b.value(k, "/s/a"))
+	})
+}
+
+func TestCacheFollowsTheRights(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.set("/s/a", "one")
+		k := b.cache("/s")
+		b.value(k, "/s/a")
+		b.allow("/s/b")
+		require.NoError(t, k.Sync(t.Context()))
+		require.ErrorIs(t, errOf(k.Value(t.Context(), "/s/a")), client.ErrNotPermitted)
+		b.allow("/other")
+		require.ErrorIs(t, k.Sync(t.Context()), client.ErrNotPermitted)
+		b.allow("/s")
+		require.Equal(t, "one", b.value(k, "/s/a"))
+		b.set("/s/a", "two")
+		require.NoError(t, k.Sync(t.Context()))
+		require.Equal(t, "two", b.value(k, "/s/a"))
+	})
+}
+
+func TestProofsCountAsRequests(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		require.NoError(t, admin.New(b.writer).SetACL(t.Context(), admin.ACL{Quotas: []admin.Quota{{Principal: "reader", Requests: 2}}}, 0, true))
+		k, began := b.cache("/s"), clock.Now()
+		for range 20 {
+			require.NoError(t, k.Sync(t.Context()))
+		}
+		require.Greater(t, clock.Since(began), 8*time.Second)
+	})
+}
+
+func TestCacheStaysWithinItsBytes(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		k := b.cache("/s", cache.MaxBytes(10_000))
+		for i := range 10 {
+			b.set(fmt.Sprint("/s/", i), strings.Repeat("x", 2000))
+			b.value(k, fmt.Sprint("/s/", i))
+			b.value(k, "/s/0")
+			require.LessOrEqual(t, k.Stats().Bytes, 10_000)
+		}
+		require.EqualValues(t, 10, k.Stats().Loads, "the entry in use stays")
+		_, err := k.List(t.Context(), "/s")
+		require.ErrorIs(t, err, cache.ReasonTooLarge)
+		require.ErrorContains(t, err, "raise cache.MaxBytes")
+	})
+}
+
+func TestBadInput(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		for _, k := range []*cache.Cache{b.cache(""), b.cache("/s/"), b.cache("/s", cache.Bound(0)), b.cache("/s", cache.MaxBytes(-1))} {
+			require.ErrorIs(t, errOf(k.Value(t.Context(), "/s/a")), client.ErrInvalid)
+			require.ErrorIs(t, k.Sync(t.Context()), client.ErrInvalid)
+		}
+		k := b.cache("/s")
+		for _, path := range []string{"", "s", "/", "/st", "/s/", "/s//a", "/s/\xff"} {
+			require.ErrorIs(t, errOf(k.Value(t.Context(), path)), client.ErrInvalid, path)
+		}
+		require.NoError(t, k.Close())
+		require.ErrorIs(t, errOf(k.Value(t.Context(), "/s/a")), client.ReasonClosed)
+
+		require.ErrorIs(t, errOf(b.guard("/s", 0).Get(t.Context())), client.ErrInvalid)
+		require.ErrorIs(t, errOf(b.guard("s", time.Second).Get(t.Context())), client.ErrInvalid)
+		b.allow("/s")
+		require.ErrorIs(t, errOf(b.guard("/s", time.Second).Get(t.Context())), client.ErrNotPermitted)
+	})
+}

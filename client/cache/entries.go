@@ -1,0 +1,130 @@
+package cache
+
+import (
+	"container/list"
+	"iter"
+	"slices"
+	"strings"
+
+	"lockstep/client"
+)
+
+// recordBytes estimates the memory of an entry, a lock, a holder or a lock delay, without its path and data.
+const recordBytes = 192
+
+// key selects one lock, or all at and below a path.
+type key struct {
+	path    string
+	subtree bool
+}
+
+// covers reports whether k selects everything that other does.
+func (k key) covers(other key) bool { return k == other || k.subtree && under(k.path, other.path) }
+
+// under reports whether path is prefix or lies below it.
+func under(prefix, path string) bool {
+	rest, found := strings.CutPrefix(path, prefix)
+	return found && (prefix == "/" || rest == "" || rest[0] == '/')
+}
+
+// upwards yields path and its ancestors, ending with "/".
+func upwards(path string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for ; len(path) > 1; path = path[:strings.LastIndexByte(path, '/')] {
+			if !yield(path) {
+				return
+			}
+		}
+		yield("/")
+	}
+}
+
+// entry is the result of one linearizable read. It does not change once it is stored.
+type entry struct {
+	key key
+	// locks is ordered by path.
+	locks []client.LockInfo
+	// at is the position of the read, or of its first page.
+	at    client.Position
+	bytes int
+}
+
+func (e *entry) add(l client.LockInfo) {
+	e.locks = append(e.locks, l)
+	e.bytes += (1+len(l.Holders)+len(l.LockDelays))*recordBytes + len(l.Path)
+	if l.Value != nil {
+		e.bytes += recordBytes + len(l.Value.Data)
+	}
+}
+
+// narrow returns the locks of a key that the entry covers.
+func (e *entry) narrow(to key) []client.LockInfo {
+	if to == e.key {
+		return e.locks
+	}
+	between := func(from, before string) []client.LockInfo {
+		compare := func(l client.LockInfo, path string) int { return strings.Compare(l.Path, path) }
+		i, _ := slices.BinarySearchFunc(e.locks, from, compare)
+		j, _ := slices.BinarySearchFunc(e.locks, before, compare)
+		return e.locks[i:j]
+	}
+	itself := between(to.path, to.path+"\x00")
+	if !to.subtree {
+		return itself
+	}
+	return slices.Concat(itself, between(to.path+"/", to.path+"0")) // '0' follows '/'
+}
+
+// entries is a set of entries with a limit in bytes.
+type entries struct {
+	byKey map[key]*list.Element
+	// byUse has the most recently used *entry first.
+	byUse           list.List
+	bytes, maxBytes int
+}
+
+// get answers from the entry of the key, or from a list that covers it.
+func (s *entries) get(wanted key) (locks []client.LockInfo, found bool) {
+	element := s.byKey[wanted]
+	for path := range upwards(wanted.path) {
+		if element != nil {
+			break
+		}
+		element = s.byKey[key{path: path, subtree: true}]
+	}
+	if element == nil {
+		return nil, false
+	}
+	s.byUse.MoveToFront(element)
+	return element.Value.(*entry).narrow(wanted), true
+}
+
+// put stores an entry of at most maxBytes.
+func (s *entries) put(e *entry) {
+	if s.byKey == nil {
+		s.byKey = map[key]*list.Element{}
+	}
+	if old := s.byKey[e.key]; old != nil {
+		s.remove(old)
+	}
+	for s.bytes+e.bytes > s.maxBytes {
+		s.remove(s.byUse.Back())
+	}
+	s.byKey[e.key] = s.byUse.PushFront(e)
+	s.bytes += e.bytes
+}
+
+// dropBefore removes the entry of a key if it was read before a position.
+func (s *entries) dropBefore(k key, at client.Position) {
+	if element := s.byKey[k]; element != nil && element.Value.(*entry).at.Compare(at) < 0 {
+		s.remove(element)
+	}
+}
+
+func (s *entries) remove(element *list.Element) {
+	e := s.byUse.Remove(element).(*entry)
+	delete(s.byKey, e.key)
+	s.bytes -= e.bytes
+}
+
+func (s *entries) clear() { *s = entries{maxBytes: s.maxBytes} }

@@ -1,0 +1,109 @@
+package cache_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/cache"
+)
+
+// row is data outside of the service, with its guard.
+type row struct {
+	*cache.Guarded[int64]
+	stored, loads atomic.Int64
+	broken        atomic.Bool
+}
+
+var errBroken = errors.New("the database is down")
+
+func (b *bed) guard(path string, lease time.Duration) *row {
+	r := new(row)
+	r.Guarded = cache.Guard(b.reader, path, cache.Lease(lease), func(context.Context, *client.GrantInfo) (int64, error) {
+		defer clock.Sleep(time.Millisecond)
+		if r.broken.Load() {
+			return 0, errBroken
+		}
+		r.loads.Add(1)
+		return r.stored.Load(), nil
+	})
+	b.t.Cleanup(func() { _ = r.Close() })
+	return r
+}
+
+func (b *bed) isCurrent(r *row) {
+	b.t.Helper()
+	got, err := r.Get(b.t.Context())
+	assert.NoError(b.t, err)
+	assert.Equal(b.t, r.stored.Load(), got)
+}
+
+// update changes the row under locks, and returns how long it had to wait for them.
+func (b *bed) update(r *row, locks ...client.LockRequest) (waited time.Duration) {
+	b.t.Helper()
+	began := clock.Now()
+	require.NoError(b.t, b.session.Locks(locks).Do(b.t.Context(), func(context.Context, *client.Grants) error {
+		waited = clock.Since(began)
+		b.isCurrent(r)
+		r.stored.Add(1)
+		b.isCurrent(r)
+		return nil
+	}))
+	return waited
+}
+
+func TestGuardGivesWayToEveryWriter(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		r := b.guard("/db/row", time.Minute)
+		for _, locks := range [][]client.LockRequest{
+			{{Path: "/db/row"}}, {{Path: "/db"}}, {{Path: "/db/row/field"}}, {{Path: "/a"}, {Path: "/db/row"}},
+		} {
+			clock.Sleep(time.Second)
+			loads := r.loads.Load()
+			var readers sync.WaitGroup
+			for range 20 {
+				readers.Go(func() { b.isCurrent(r) })
+			}
+			readers.Wait()
+			require.Equal(t, loads+1, r.loads.Load())
+			require.Less(t, b.update(r, locks...), time.Second, "%v", locks)
+		}
+		clock.Sleep(time.Second)
+		b.isCurrent(r)
+		require.ErrorIs(t, errOf(b.session.SetValue(t.Context(), "/db/row", []byte("x"))), client.ErrHeld)
+		require.NoError(t, r.Close())
+		b.set("/db/row", "x")
+	})
+}
+
+func TestGuardThatIsCutOffCostsOneLease(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		r := b.guard("/row", 5*time.Second)
+		b.isCurrent(r)
+		b.cutOff()
+		require.InDelta(t, 5, b.update(r, client.LockRequest{Path: "/row"}).Seconds(), 0.2)
+		began := clock.Now()
+		for range 100 {
+			b.isCurrent(r)
+		}
+		require.Less(t, clock.Since(began), time.Second, "readers do not wait for the service")
+	})
+}
+
+func TestGuardKeepsNoError(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		r := b.guard("/row", time.Minute)
+		r.stored.Store(7)
+		r.broken.Store(true)
+		require.ErrorIs(t, errOf(r.Get(t.Context())), errBroken)
+		r.broken.Store(false)
+		b.isCurrent(r)
+	})
+}

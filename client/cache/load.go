@@ -1,0 +1,128 @@
+package cache
+
+import (
+	"lockstep/client"
+)
+
+// load is a read from the cluster, which all callers that want its key share. Events overtake its answer, because they come on another
+// stream.
+type load struct {
+	number uint64
+	// done is closed when entry, last and err are set.
+	done chan struct{}
+	entry
+	// last is the position of the last page.
+	last client.Position
+	err  error
+
+	// Guarded by Cache.mu.
+
+	// outdatedBefore is the position that the answer must have to be kept.
+	outdatedBefore client.Position
+	// unwatched is set if the watch may have missed events after the answer.
+	unwatched bool
+}
+
+// loadLocked returns the running load of a key, and begins one if there is none.
+func (k *Cache) loadLocked(wanted key) *load {
+	if l := k.loads[wanted]; l != nil {
+		return l
+	}
+	k.begun++
+	l := &load{number: k.begun, done: make(chan struct{}), unwatched: k.proof.number == 0}
+	l.entry = entry{key: wanted, bytes: 2*recordBytes + len(wanted.path)}
+	k.loads[wanted] = l
+	maxBytes := k.entries.maxBytes
+	k.running.Go(func() {
+		l.err = k.fetch(l, maxBytes)
+		k.finish(l)
+	})
+	return l
+}
+
+func (k *Cache) fetch(l *load, maxBytes int) error {
+	page := 1 // the lock itself is listed first
+	if l.key.subtree {
+		page = client.DefaultPageSize
+	}
+	listing := k.client.ListLocks(k.life, l.key.path, client.ReadPageSize(page))
+	for lock, err := range listing.All() {
+		if err != nil {
+			return err
+		}
+		if len(l.locks) == 0 {
+			l.at = listing.Read().Position
+		}
+		if l.key.covers(key{path: lock.Path}) {
+			l.add(lock)
+		}
+		if !l.key.subtree || l.bytes > maxBytes {
+			break
+		}
+	}
+	if l.bytes > maxBytes {
+		err := invalid(l.key.path, "it needs more than %d bytes: raise cache.MaxBytes, or read fewer locks at once", maxBytes)
+		err.Reason = ReasonTooLarge
+		return err
+	}
+	l.last = listing.Read().Position
+	if len(l.locks) == 0 {
+		l.at = l.last
+	}
+	return nil
+}
+
+// finish hands the result to the callers, and keeps it if the watch will report its next change.
+func (k *Cache) finish(l *load) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	defer close(l.done)
+	delete(k.loads, l.key)
+	if l.err != nil {
+		l.locks = nil
+		return
+	}
+	// The watch may be behind this answer, and later answers must not go back.
+	k.supersedeLocked(l.key, l.last)
+	current := l.at.Compare(l.outdatedBefore) >= 0
+	if current && !l.unwatched {
+		k.entries.put(&l.entry)
+	}
+}
+
+// supersedeLocked drops all that overlaps a key, and is older than an event or an answer about it.
+func (k *Cache) supersedeLocked(newer key, at client.Position) {
+	k.outdateLocked(newer, at)
+	for path := range upwards(newer.path) {
+		k.outdateLocked(key{path: path, subtree: true}, at)
+	}
+	if !newer.subtree {
+		return
+	}
+	for other := range k.entries.byKey {
+		if newer.covers(other) {
+			k.outdateLocked(other, at)
+		}
+	}
+	for other := range k.loads {
+		if newer.covers(other) {
+			k.outdateLocked(other, at)
+		}
+	}
+}
+
+// outdateLocked makes sure that no answer for a key from before a position is kept.
+func (k *Cache) outdateLocked(of key, at client.Position) {
+	k.entries.dropBefore(of, at)
+	if l := k.loads[of]; l != nil && l.outdatedBefore.Compare(at) < 0 {
+		l.outdatedBefore = at
+	}
+}
+
+// dropAllLocked forgets all answers, also those that are on their way.
+func (k *Cache) dropAllLocked() {
+	k.entries.clear()
+	for _, l := range k.loads {
+		l.unwatched = true
+	}
+}
