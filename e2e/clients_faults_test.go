@@ -260,3 +260,52 @@ func clientsGetThroughWhileBusy(t *testing.T, all []installedClient) {
 	require.NoError(t, err)
 	require.Empty(t, locks)
 }
+
+// clientsKnowOfAnOutage takes the quorum away. Watches say so and tries fail at once, while a release and a patient request go on.
+func clientsKnowOfAnOutage(t *testing.T, all []installedClient) {
+	t.Helper()
+	c := harness.StartCluster(t, harness.Options{})
+	var processes []*harness.Process
+	for _, l := range all {
+		processes = append(processes, l.start(t, c.Data, nil, "driver", "outage", "/"+l.name))
+	}
+	awaitLines(t, processes, "ready")
+	followers := c.Followers(c.WaitLeader(t))
+	for _, n := range followers {
+		n.Kill(t)
+	}
+	awaitLines(t, processes, "open")
+	followers[0].Start(t)
+	awaitLines(t, processes, "closed")
+}
+
+func awaitLines(t *testing.T, processes []*harness.Process, line string) {
+	t.Helper()
+	for _, p := range processes {
+		p.Line(t, line)
+	}
+}
+
+// clientsShareEqualWatches gives 60 watches a quota of 12. That leaves room for listings, and for streams whose end is on its way.
+func clientsShareEqualWatches(t *testing.T, all []installedClient) {
+	t.Helper()
+	const early, count = 200, 4600
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	clientScript(t, c.Data, "lockstep acl quota '*' --watches 12 --data .")
+	writer, err := c.Client(t).NewSession(t.Context())
+	require.NoError(t, err)
+	var processes []*harness.Process
+	for i := range count + 1 {
+		_, err := writer.SetValue(t.Context(), "/count", []byte(strconv.Itoa(i)))
+		require.NoError(t, err)
+		switch {
+		case i < len(all):
+			processes = append(processes, all[i].start(t, c.Data, nil, "driver", "share", "/count", strconv.Itoa(count)))
+		case i < early:
+			time.Sleep(10 * time.Millisecond)
+		case i == early:
+			awaitLines(t, processes, "ready")
+		}
+	}
+	awaitLines(t, processes, "complete")
+}

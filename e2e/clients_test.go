@@ -38,6 +38,7 @@ func TestClients(t *testing.T) {
 	t.Run("hosts", func(t *testing.T) { clientsCountInTheirHosts(t, all[0], all[1]) })
 	t.Run("proxies", func(t *testing.T) { clientsWorkBehindProxies(t, all) })
 	t.Run("unreliable proxy", func(t *testing.T) { clientsBearLostAndRepeatedRequests(t, all) })
+	t.Run("equal watches", func(t *testing.T) { clientsShareEqualWatches(t, all) })
 	// These mostly sleep.
 	t.Run("missed events", func(t *testing.T) {
 		t.Parallel()
@@ -58,6 +59,10 @@ func TestClients(t *testing.T) {
 	t.Run("no quorum", func(t *testing.T) {
 		t.Parallel()
 		clientsGiveUpWithoutAQuorum(t, all)
+	})
+	t.Run("outage", func(t *testing.T) {
+		t.Parallel()
+		clientsKnowOfAnOutage(t, all)
 	})
 	t.Run("busy principal", func(t *testing.T) {
 		t.Parallel()

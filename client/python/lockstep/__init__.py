@@ -17,7 +17,8 @@ from ._lease import Lease
 from ._lock import Lock, current_grant
 from ._rate import RateLimiter
 from ._reads import Leader, LockState, Party, Value
-from ._watch import Event, Watch
+from ._subscription import Event
+from ._watch import Watch
 
 __all__ = [
     "Client", "Closed", "Config", "ConfigError", "Deadlock", "Denied", "Error", "Event", "Exhausted", "Fence", "Grant", "Leader", "Lease",

@@ -90,6 +90,8 @@ class SessionClaim(Claim):
         related = {claim for scope in self.scopes for claim in scope.overlapping(self.terms.paths) if not claim.problem()}
         if self._reenter(related):
             return True
+        if self._attempt_began == self.began:
+            self.core.refuse_in_outage(self.terms.wait)
         self._refuse_to_block_the_holder(related)
         owner = self._choose_owner(related)
         if not self._is_free(owner):

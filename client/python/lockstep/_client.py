@@ -22,8 +22,9 @@ from ._lock import Lock
 from ._owners import Claims, current_actor
 from ._rate import RateLimiter
 from ._reads import Leader, LockState, Value
+from ._subscription import Event
 from ._terms import DAY, Seconds, Terms, check_callback, check_flags, check_mode, check_paths, check_value, check_wait, seconds
-from ._watch import Event, Watch
+from ._watch import Watch
 
 T = TypeVar("T")
 File = Union[str, bytes, "os.PathLike[str]"]
@@ -45,6 +46,7 @@ class Client:
         label: What listings show. The default names program, process and host.
         ttl, hold: The defaults for `lock`.
         timeout: A request raises Unavailable if no node serves it for so long.
+        circuit_breaker: Once the service has been down for about 3 seconds, a request with `wait` raises Unavailable at once.
     """
 
     def __init__(
@@ -64,12 +66,14 @@ class Client:
         ttl: Seconds = 30,
         hold: Seconds | None = None,
         timeout: Seconds = 30,
+        circuit_breaker: bool = True,
     ) -> None:
         # Maps each core to its successor. setdefault lets one thread win, without a mutex that a fork could leave locked.
         self._successors: dict[Core | None, Core] = {}
         self._core: Core | None = None
         self._closed_in = 0
-        check_flags(only_endpoints=only_endpoints)
+        check_flags(only_endpoints=only_endpoints, circuit_breaker=circuit_breaker)
+        self._circuit_breaker = circuit_breaker
         if not all(isinstance(text, str) for text in (cluster, password, server_name, label, *endpoints)):
             raise TypeError("cluster, password, server_name, label and each endpoint must be a str")
         ca, cert, key = map(os.fsdecode, (ca, cert, key))
@@ -190,10 +194,17 @@ class Client:
 
         return Watch(self, self._running(), check_paths(path)[0], False, select)
 
-    def watch(self, path: str, *, recursive: bool = False) -> Watch[Event]:
-        """Yields the state of a lock, or of all at and below a path, and then each change. It takes a connection."""
-        check_flags(recursive=recursive)
-        return Watch(self, self._running(), check_paths(path)[0], recursive, lambda event: [event])
+    def watch(self, path: str, *, recursive: bool = False, confirm: bool = False) -> Watch[Event]:
+        """Yields the state of a lock, or of all at and below a path, and then each change. Equal watches share one connection.
+
+        With `confirm`, it also yields "confirmed" about every 3 seconds while it is current, and "unconfirmed" when it may be behind.
+        """
+        check_flags(recursive=recursive, confirm=confirm)
+
+        def select(event: Event) -> list[Event]:
+            return [event] if confirm or event.kind not in ("confirmed", "unconfirmed") else []
+
+        return Watch(self, self._running(), check_paths(path)[0], recursive, select)
 
     def explain(self, path: str) -> LockState:
         """Returns who holds a lock, and who waits for it."""
@@ -314,7 +325,7 @@ class Client:
         if old and old.inherited():
             old.disown(just_forked=False)
         try:
-            new = Core(self.config, self._label or _label(), self._ttl, self._timeout)
+            new = Core(self.config, self._label or _label(), self._ttl, self._timeout, circuit_breaker=self._circuit_breaker)
         except (OSError, RuntimeError) as error:  # there are no descriptors or threads left
             raise Unavailable(f"cannot start the background thread: {error}") from None
         self._core = self._successors.setdefault(old, new)

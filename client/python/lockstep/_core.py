@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import logging
+import math
 import os
 import sys
 import threading
@@ -15,11 +16,12 @@ from ._call import Call
 from ._claim import RELEASE_PATIENCE, Claim
 from ._clock import now
 from ._config import Config
-from ._errors import Closed
+from ._errors import Closed, Unavailable
 from ._host import THREADS, Host, Latch, current_host
 from ._link import Link
 from ._loop import Loop, Task, sleep
 from ._session import Session
+from ._subscription import Topics
 from ._tls import Certificates
 
 _MAX_WAITING = 3500  # of the 4,096 that a session may have; the rest is for nested requests
@@ -44,11 +46,13 @@ class _Budget:
 
 
 class Core:
-    def __init__(self, config: Config, label: str, ttl: float, timeout: float) -> None:
+    def __init__(self, config: Config, label: str, ttl: float, timeout: float, *, circuit_breaker: bool) -> None:
         self.label, self.ttl, self.timeout = label, ttl, timeout
+        self._circuit_breaker = circuit_breaker
         certificates = Certificates(config)
         self.loop = Loop()
         self.link = Link(self.loop, config, certificates, current_host().log)
+        self.topics = Topics(self.link)
         self.calls: set[Call[Any]] = set()
         self.permit_queues: dict[str, Any] = {}
         self.closing = False
@@ -71,6 +75,11 @@ class Core:
             self.calls.discard(call)
             raise Closed("the client is closed", "closed")
         self.loop.call(lambda: self.loop.spawn(task()))
+
+    def refuse_in_outage(self, wait: float) -> None:
+        """Raises Unavailable for a request with a limit while the circuit breaker is open."""
+        if wait < math.inf and self._circuit_breaker and self.link.breaker.is_open:
+            raise Unavailable(f"the service is down, and the circuit breaker is open: {self.link.describe()}", "circuit_open")
 
     def warn(self, host: Host, message: str) -> None:
         if self.may_warn():

@@ -14,7 +14,7 @@ class ConfigError(Error):
 
 
 class Unavailable(Error):
-    """No node has served the request in time."""
+    """No node has served the request in time. With the reason "circuit_open", nothing was sent: the service is known to be down."""
 
 
 class Closed(Error):

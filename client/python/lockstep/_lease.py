@@ -43,6 +43,7 @@ class LeaseRequest(Claim):
     """Takes a lease, and releases it unless the caller takes it over by setting `kept`."""
 
     def __init__(self, core: Core, terms: Terms, locks: list[Json] | None = None) -> None:
+        core.refuse_in_outage(terms.wait)
         super().__init__(core, terms)
         self._locks = locks or [{"path": path, **terms.mode} for path in terms.paths]
         self.secret, self.kept = os.urandom(16).hex(), False

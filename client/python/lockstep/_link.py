@@ -7,6 +7,7 @@ import math
 import random
 from collections.abc import Callable
 
+from ._breaker import Breaker
 from ._clock import now
 from ._config import Config
 from ._errors import ConfigError, Denied, Error, Unavailable
@@ -43,7 +44,7 @@ class _Node:
 
 
 class Link:
-    """Only `describe` is for other threads."""
+    """Only `describe` and `breaker.is_open` are for other threads."""
 
     def __init__(self, loop: Loop, config: Config, certificates: Certificates, log: Callable[[int, str], None]) -> None:
         self.loop, self.log = loop, log
@@ -56,6 +57,7 @@ class Link:
         self.answered_at = -math.inf
         """When a node last said that the cluster has a quorum."""
         self.epoch = ""
+        self.breaker = Breaker(loop, self._is_up)
 
     def describe(self) -> str:
         failures = "; ".join(f"{node.address}: {node.failure}" for node in self._nodes.values() if node.failure)
@@ -85,6 +87,7 @@ class Link:
             await self._open(node, connection)
             answer = await connection.post(method, request, headers)
             node.failure = None
+            self.breaker.served()
             return answer
         except (OSError, ValueError, Unavailable) as error:
             raise self._failed(node, error) from None
@@ -103,12 +106,22 @@ class Link:
         except (OSError, ValueError, Error) as error:
             raise stream.fail(error) from None
 
+    async def _is_up(self) -> bool:
+        """Sends the cheapest request that needs a quorum. Wrong credentials and a quota that is used up are no outage."""
+        try:
+            await self.attempt("ClusterService/ListMembers", {})
+        except Error as error:
+            failure = self._node.failure if self._node else None
+            return not isinstance(error, Unavailable) or (failure is not None and _is_busy(failure))
+        return True
+
     async def _choose(self) -> _Node:
         if not self._node or now() - self._node.probed_at > _STATUS_LASTS:
             self._search()
         while not self._node and (self._searching or any(node.probing for node in self._nodes.values())):
             await self._moved.wait(_HEAD_START)
         if not self._node:
+            self.breaker.suspect()
             raise self._diagnosis()
         return self._node
 
@@ -133,6 +146,8 @@ class Link:
         patience = SUSPECT_AFTER if timeout <= RPC_TIMEOUT else 2.0
 
         def on_silence(seconds: float) -> None:
+            if timeout <= RPC_TIMEOUT and seconds >= patience and self._node in (node, None):
+                self.breaker.suspect(seconds)
             if node is self._node and min(seconds, now() - node.answered_at) >= patience:
                 self._search()
 
@@ -155,6 +170,7 @@ class Link:
         if node is self._node:
             node.failure = error
             if not _is_busy(error):  # a search would use up the quota, too
+                self.breaker.suspect()
                 node.close_idle()  # behind a balancer, new connections may reach another node
                 self._search()
         return self._diagnosis()

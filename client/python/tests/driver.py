@@ -107,6 +107,48 @@ def observe(path: str) -> None:
         print("leader", leader.name if leader else "none")
 
 
+def outage(path: str) -> None:
+    """Holds two locks and watches. Once the service is down, it tries until the circuit breaker has opened and closed again."""
+
+    def attempt() -> str:
+        time.sleep(0.05)
+        try:
+            lockstep.lock(path + "/tried", wait=0, detached=True).acquire().release()
+        except lockstep.Error as error:
+            return error.reason
+        return "granted"
+
+    kept, freed = (lockstep.lock(path + name, ttl=120, detached=True).acquire() for name in ("/kept", "/freed"))
+    kinds = (event.kind for event in lockstep.client.watch(path + "/idle", confirm=True))
+    assert "confirmed" in kinds
+    print("ready")
+    assert "unconfirmed" in kinds and "circuit_open" in (attempt() for _ in range(3))
+    patient = ThreadPoolExecutor().submit(lambda: lockstep.lock(path + "/freed").acquire().release())
+    freed.release()
+    print("open")
+    while attempt() != "granted":
+        pass
+    patient.result()
+    kept.check()
+    assert "confirmed" in kinds
+    print("closed")
+
+
+def share(path: str, count: str) -> None:
+    """Begins 30 equal watches while the value counts up. Then it reads one after the other, so that the buffers of most overflow."""
+    watches = []
+    for _ in range(30):
+        watches.append(lockstep.client.watch(path))
+        next(watches[-1])
+    print("ready")
+    for watch in watches:
+        values = (int(event.value.data) for event in watch if event.value.data)
+        for expected in range(next(values) + 1, int(count) + 1):
+            assert next(values) == expected
+    print("complete")
+    input()
+
+
 def pairs(path: str) -> None:
     """Takes and frees a lock as often as each line says."""
     for line in sys.stdin:

@@ -17,7 +17,7 @@ import type { OnceOptions, Rate, RateLimiter } from "./types.js";
 type Paths = string | readonly string[];
 type TryOptions = Omit<LockOptions, "waitMs">;
 type ElectOptions = Pick<LockOptions, "ttlMs" | "marginMs" | "signal">;
-type WatchOptions = { recursive?: boolean; signal?: AbortSignal };
+type WatchOptions = { recursive?: boolean; confirm?: boolean; signal?: AbortSignal };
 type AdoptOptions = Pick<LockOptions, "marginMs">;
 
 const { waitMs, ...TRY } = check.LOCK;
@@ -125,9 +125,14 @@ export class Client implements AsyncDisposable {
     });
   }
 
-  /** Yields the state of a lock, or of all at and below a path, and then each change. It waits through outages, and takes a connection. */
+  /**
+   * Yields the state of a lock, or of all at and below a path, and then each change. It waits through outages, and equal watches share
+   * one connection. With `confirm`, it also yields "confirmed" about every 3 seconds while it is current, and "unconfirmed" when it may be
+   * behind.
+   */
   watch(path: string, options: WatchOptions = {}): AsyncGenerator<LockEvent, void> {
-    return this.#watch(path, check.checkOptions(options, { recursive: check.flag, signal }), (event) => [event]);
+    const select = (event: LockEvent) => (options.confirm || !["confirmed", "unconfirmed"].includes(event.kind) ? [event] : []);
+    return this.#watch(path, check.checkOptions(options, { recursive: check.flag, confirm: check.flag, signal }), select);
   }
 
   #watch<T>(path: string, options: WatchOptions, select: (event: LockEvent) => T[]): AsyncGenerator<T, void> {
@@ -274,10 +279,10 @@ export class Client implements AsyncDisposable {
   #running(): Channel {
     if (this.#closed) throw new ClosedError("the client is closed", "closed");
     if (this.#channel?.open) return this.#channel;
-    const { ttlMs = check.DEFAULT_TTL_MS, timeoutMs = 30_000, logger = DEFAULT_LOGGER } = this.#options;
+    const { ttlMs = check.DEFAULT_TTL_MS, timeoutMs = 30_000, circuitBreaker = true, logger = DEFAULT_LOGGER } = this.#options;
     const label = this.#options.label || `node ${basename(process.argv[1] ?? "").slice(0, 32)}, pid ${process.pid} on ${hostname()}`;
     const { ca, cert, key, password } = this.config; // they may be hidden from a copy
-    this.#channel = new Channel({ config: { ...this.config, ca, cert, key, password }, label, ttlMs, timeoutMs }, logger);
+    this.#channel = new Channel({ config: { ...this.config, ca, cert, key, password }, label, ttlMs, timeoutMs, circuitBreaker }, logger);
     abandoned.register(this, this.#channel);
     return this.#channel;
   }

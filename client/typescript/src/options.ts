@@ -58,6 +58,7 @@ export const CLIENT: Record<keyof ClientOptions, Check> = {
   ttlMs: LOCK.ttlMs,
   holdMs: LOCK.holdMs,
   timeoutMs: ms(1, Infinity),
+  circuitBreaker: flag,
   logger: must("an object with debug, info and warn", (value) => ["debug", "info", "warn"].every((level) => value?.[level])),
 };
 

@@ -12,6 +12,7 @@ export interface Settings {
   label: string;
   ttlMs: number;
   timeoutMs: number;
+  circuitBreaker: boolean;
 }
 
 export interface Terms {

@@ -38,6 +38,11 @@ export interface ClientOptions extends Partial<Omit<Config, "ca" | "cert" | "key
   holdMs?: number;
   /** A request fails with an UnavailableError if no node serves it for so long. The default is 30,000. */
   timeoutMs?: number;
+  /**
+   * Once the service has been down for about 3 seconds, a try or a request with `waitMs` fails at once, with an UnavailableError whose
+   * reason is "circuit_open". The default is true.
+   */
+  circuitBreaker?: boolean;
   /** By default, warnings are process warnings, and NODE_DEBUG=lockstep shows the rest. */
   logger?: Logger;
 }

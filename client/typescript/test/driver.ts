@@ -82,6 +82,47 @@ const roles: Record<string, (...args: string[]) => Promise<void>> = {
     for await (const leader of client.observe(path)) console.log(`leader ${leader?.name ?? "none"}`);
   },
 
+  /** Holds two locks and watches. Once the service is down, it tries until the circuit breaker has opened and closed again. */
+  async outage(path) {
+    async function attempt() {
+      await sleep(50);
+      return lock(`${path}/tried`, { waitMs: 0 }, () => "granted").catch((error) => error.reason);
+    }
+    const events = client.watch(`${path}/idle`, { confirm: true });
+    async function until(kind: string) {
+      while ((await events.next()).value?.kind !== kind);
+    }
+    await using kept = await lock(`${path}/kept`, { ttlMs: 120_000 });
+    const freed = await lock(`${path}/freed`, { ttlMs: 120_000 });
+    await until("confirmed");
+    console.log("ready");
+    await until("unconfirmed");
+    assert([await attempt(), await attempt(), await attempt()].includes("circuit_open"));
+    const patient = lock(`${path}/freed`, () => {});
+    await freed.release();
+    console.log("open");
+    while ((await attempt()) !== "granted");
+    await patient;
+    kept.check();
+    await until("confirmed");
+    console.log("closed");
+  },
+
+  /** Begins 30 equal watches while the value counts up. Then it reads one after the other, so that the buffers of most overflow. */
+  async share(path, count) {
+    const watches = Array.from({ length: 30 }, () => client.watch(path));
+    for (const watch of watches) await watch.next();
+    console.log("ready");
+    for (const watch of watches) {
+      const next = async () => Number(Buffer.from((await watch.next()).value!.value.data).toString());
+      const listed = await next();
+      await watch.next(); // "current"
+      for (let expected = listed + 1; expected <= Number(count); expected++) assert.equal(await next(), expected);
+    }
+    console.log("complete");
+    await line();
+  },
+
   /** Takes and frees a lock as often as each line says. */
   async pairs(path) {
     for await (const count of process.stdin) {

@@ -116,6 +116,7 @@ export class SessionClaim extends Claim {
     this.#enclosing = this.#enclosing.filter((outer) => outer.wanted() && !outer.holding.state.mustStop);
     const related = this.#enclosing.filter((outer) => this.#overlaps(outer));
     if (this.#reenter(related)) return true;
+    if (this.#attemptBegan === this.began) this.core.refuseInOutage(this.terms);
     const owner = this.#chooseOwner(related);
     if (!this.#isFree(owner)) {
       await this.#awaitTurn(owner);

@@ -2,9 +2,8 @@
 
 import { budget } from "../budget.js";
 import { left, now } from "../clock.js";
-import { RefusedError } from "../errors.js";
+import { RefusedError, UnavailableError } from "../errors.js";
 import { type Message, RELEASE_PATIENCE_MS, type Requests, type Settings, type Terms } from "../protocol.js";
-import type { LockEvent } from "../types.js";
 import { SessionClaim } from "./acquire.js";
 import type { Claim } from "./claim.js";
 import { Adoption, LeaseRequest } from "./lease.js";
@@ -13,7 +12,7 @@ import { PermitRequest } from "./permits.js";
 import { explain, getValue, setValue } from "./reads.js";
 import { Session } from "./session.js";
 import { within } from "./signal.js";
-import { watch } from "./watch.js";
+import { Reader, Topics } from "./watch.js";
 
 const MAX_WAITING = 3500; // of the 4,096 that a session may have; the rest is for nested requests
 const IDLE_LASTS_MS = 60_000;
@@ -36,7 +35,8 @@ export class Core implements Handlers {
   readonly claims = new Map<number, Claim>();
   readonly permitQueues = new Map<string, Set<PermitRequest>>();
   readonly mayExplain = budget();
-  readonly #watches = new Map<number, { stop: AbortController; events: AsyncGenerator<LockEvent[], void> }>();
+  readonly #watches = new Map<number, Reader>();
+  readonly #topics: Topics;
   readonly #sweeper = setInterval(() => this.#endIdleSessions(), IDLE_LASTS_MS / 6);
   #sessions: Session[] = [];
 
@@ -45,6 +45,13 @@ export class Core implements Handlers {
     readonly announce: (message: Message) => void,
   ) {
     this.link = new Link(settings.config, (level, message) => announce({ kind: "log", level, message }));
+    this.#topics = new Topics(this.link);
+  }
+
+  /** Throws an UnavailableError for a request with a limit while the circuit breaker is open. */
+  refuseInOutage({ waitMs }: Terms): void {
+    if (waitMs === Infinity || !this.settings.circuitBreaker || !this.link.breaker.isOpen) return;
+    throw new UnavailableError(`the service is down, and the circuit breaker is open: ${this.link.unavailable().message}`, "circuit_open");
   }
 
   /** Returns the session for a new owner. */
@@ -70,6 +77,7 @@ export class Core implements Handlers {
   }
 
   async acquireLease(id: number, terms: Terms) {
+    this.refuseInOutage(terms);
     const claim = terms.locks ? new PermitRequest(this, id, terms) : new LeaseRequest(this, id, terms);
     const path = terms.paths[0]!;
     await claim.begin();
@@ -83,8 +91,7 @@ export class Core implements Handlers {
   async release(_: number, of: number) {
     const [claim, watching] = [this.claims.get(of), this.#watches.get(of)];
     this.#watches.delete(of);
-    watching?.stop.abort();
-    void watching?.events.return();
+    watching?.close();
     if (!claim) return "done";
     const outcome = claim.end().then((intact) => (intact ? "done" : "taken"));
     return within<ReturnType<Requests["release"]>>(claim.granted ? RELEASE_PATIENCE_MS : WITHDRAW_PATIENCE_MS, outcome, "late");
@@ -111,12 +118,11 @@ export class Core implements Handlers {
   }
 
   async watch(id: number, path: string, recursive: boolean) {
-    const stop = new AbortController();
-    this.#watches.set(id, { stop, events: watch(this.link, path, recursive, stop.signal) });
+    this.#watches.set(id, new Reader(this.#topics, path, recursive));
   }
 
   async next(_: number, of: number) {
-    return (await this.#watches.get(of)?.events.next())?.value ?? [];
+    return this.#watches.get(of)?.next() ?? [];
   }
 
   async close(id: number, keep: number[], flag?: Int32Array) {

@@ -5,6 +5,7 @@ import type { SecureContext } from "node:tls";
 import { now } from "../clock.js";
 import { ConfigError, DeniedError, LockstepError, RefusedError, UnavailableError } from "../errors.js";
 import type { Config, Logger } from "../types.js";
+import { Breaker } from "./breaker.js";
 import { certificates, CONNECTIONS, Connections, type Exchange, type Json } from "./http.js";
 import { Semaphore, Signal } from "./signal.js";
 
@@ -36,6 +37,7 @@ export class Link {
   /** When a node last said that the cluster has a quorum. */
   answeredAt = -Infinity;
   epoch = "";
+  readonly breaker = new Breaker(() => this.#isUp());
   readonly #config: Config;
   readonly #tls: () => SecureContext;
   readonly #moved = new Signal();
@@ -87,6 +89,7 @@ export class Link {
     try {
       const answer = await node.post(this.#exchange(node, { method, body, session, timeoutMs }));
       node.failure = undefined;
+      this.breaker.served();
       return answer;
     } catch (error) {
       throw this.#failed(node, error as Error);
@@ -97,16 +100,27 @@ export class Link {
   async *stream(request: Omit<Exchange, "onSilence">): AsyncGenerator<Json, never> {
     const node = await this.#choose();
     try {
-      return yield* node.stream(this.#exchange(node, request));
+      for await (const message of node.stream(this.#exchange(node, request))) {
+        if (message.unconfirmed) throw new UnavailableError(message.unconfirmed.detail); // the node of a watch may be cut off
+        yield message;
+      }
+      throw new UnavailableError("the stream has ended");
     } catch (error) {
       throw request.signal?.aborted ? new UnavailableError("the stream is closed") : this.#failed(node, error as Error);
     }
+  }
+
+  /** Sends the cheapest request that needs a quorum. Wrong credentials and a quota that is used up are no outage. */
+  async #isUp(): Promise<boolean> {
+    const outcome = this.#closed || (await this.attempt("ClusterService/ListMembers", {}).catch((error) => error));
+    return !(outcome instanceof UnavailableError) || reasonOf(this.#node?.failure) === "busy";
   }
 
   #exchange(node: Node, request: Omit<Exchange, "onSilence">): Exchange {
     // Silence is usual for a request with a long timeout, such as a watch.
     const patience = request.timeoutMs <= RPC_TIMEOUT_MS ? SUSPECT_AFTER_MS : 2000;
     const onSilence = (ms: number) => {
+      if (request.timeoutMs <= RPC_TIMEOUT_MS && ms >= patience && node === (this.#node ?? node)) this.breaker.suspect(ms);
       if (node === this.#node && Math.min(ms, now() - node.answeredAt) >= patience) void this.#search();
     };
     return { ...request, onSilence };
@@ -115,8 +129,9 @@ export class Link {
   async #choose(): Promise<Node> {
     if (!this.#node || now() - this.#node.probedAt > STATUS_LASTS_MS) void this.#search();
     while (!this.#node && (this.#searching || this.#nodes.some((node) => node.probing))) await this.#moved.wait(HEAD_START_MS);
-    if (!this.#node) throw this.#diagnosis();
-    return this.#node;
+    if (this.#node) return this.#node;
+    this.breaker.suspect();
+    throw this.#diagnosis();
   }
 
   #failures(): string {
@@ -138,6 +153,7 @@ export class Link {
     node.failure = error;
     // If the principal is only beyond its quota, a search would use that up, too.
     if (isDown(node)) {
+      this.breaker.suspect();
       node.closeIdle(); // behind a balancer, new connections may reach another node
       void this.#search();
     }
