@@ -56,6 +56,8 @@ holding /jobs/report exclusive for 1m0s`,
 listing 
 grant ended /orders/42`,
 	},
+	{name: "caches", prints: "FREE 0"},
+	{name: "without the lock", prints: "rendering the thumbnail"},
 }
 
 // TestClientPageRuns runs every example of docs/client.md on a cluster. Each must do what the text

@@ -20,7 +20,8 @@ var (
 var available = map[string]string{
 	"admin": "lockstep/client/admin", "election": "lockstep/client/election", "errors": "errors", "fence": "lockstep/client/fence",
 	"fmt": "fmt", "probe": "lockstep/internal/probe", "time": "time",
-	"once": "lockstep/client/once", "schedule": "lockstep/client/once/schedule", "ratelimit": "lockstep/client/ratelimit",
+	"cache": "lockstep/client/cache",
+	"once":  "lockstep/client/once", "schedule": "lockstep/client/once/schedule", "ratelimit": "lockstep/client/ratelimit",
 	"members": "lockstep/client/members", "strconv": "strconv",
 }
 

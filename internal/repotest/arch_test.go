@@ -92,7 +92,7 @@ var rules = []rule{
 		[]string{"nodes/serve", "nodes/group/watch", "engine", "engine/logtime", "api/...", "transport", "transport/certs", "transport/password"},
 		"a gateway translates for Handle, and reaches neither the log nor a socket",
 	},
-	{"docs/examples", []string{"client"}, "examples import what users import"},
+	{"docs/examples", []string{"client", "client/cache"}, "examples import what users import"},
 	{"gateway/redis/lua", []string{}, "a script reaches nothing but the host that is handed in"},
 	{"docs", []string{}, "it turns text into text"},
 	{"cmd", nil, ""},

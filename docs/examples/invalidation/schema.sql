@@ -1,0 +1,2 @@
+CREATE TABLE prices (cents integer NOT NULL);
+INSERT INTO prices VALUES (100);
