@@ -129,10 +129,12 @@ func (d *drawing) mixed() {
 	d.leases(random.New(d.seed, random.DrawWorkload, 2))
 	d.anchor()
 	d.keys(random.New(d.seed, random.DrawWorkload, 3))
+	d.caches(random.New(d.seed, random.DrawWorkload, 4))
 	d.raiseLockLimit()
 	if n := random.Mix(d.seed ^ hash("principals")); n%3 == 0 {
 		d.plan.Settings.Principals = 2 + int(n/3%2)
 	}
+	d.plan.Settings.NearestReads = random.Mix(d.seed^hash("nearest-reads"))%5 == 0
 	d.plan.Settings.HangUp = random.Mix(d.seed^hash("hang-up"))%3 == 0
 	d.clocks(random.New(d.seed, random.DrawClocks, 0))
 }

@@ -35,6 +35,8 @@ type Settings struct {
 	UpgradeAt time.Duration
 
 	Transport Transport
+	// NearestReads lets clients send watches and stale reads to the nearest node.
+	NearestReads bool
 	// HangUp makes the kernel close the TCP connections of a process that ends. Otherwise they stay half open, as after a power cut.
 	HangUp bool
 	// Latency is the one-way delay, and Jitter the largest random addition. Bandwidth is in bytes a

@@ -36,6 +36,7 @@ func (s *Settings) fields() []field.Field {
 		field.Duration("upgrade-at", &s.UpgradeAt, sec, 24*time.Hour, 10*sec),
 
 		field.OneOf("transport", &s.Transport, transports, Plain),
+		field.Yes("nearest-reads", &s.NearestReads),
 		field.Yes("hang-up", &s.HangUp),
 		field.Duration("latency", &s.Latency, 0, 2*sec, ms),
 		field.Duration("jitter", &s.Jitter, 0, 2*sec, 0),

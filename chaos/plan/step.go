@@ -121,6 +121,12 @@ type Read struct {
 	Path string
 	// Stale is as in List.
 	Stale time.Duration
+	// Cache, if not 0, reads from the worker's cache with this bound instead, after a sync if Sync is set. Listed takes the value
+	// from a cached list of the lock's subtree.
+	Cache        time.Duration
+	Sync, Listed bool
+	// Guard, if not 0, reads from the worker's guard with a lease of this length instead.
+	Guard time.Duration
 }
 
 // Release releases the newest grant that was kept by EndKeep, or all of them.
@@ -268,7 +274,11 @@ func (a *Write) fields() []field.Field {
 }
 
 func (a *Read) fields() []field.Field {
-	return []field.Field{path("path", &a.Path, "/a"), bound("stale", &a.Stale, 0)}
+	return []field.Field{
+		path("path", &a.Path, "/a"), bound("stale", &a.Stale, 0),
+		field.Duration("cache", &a.Cache, 0, maxDuration, 0), field.Yes("sync", &a.Sync), field.Yes("listed", &a.Listed),
+		field.Duration("guard", &a.Guard, 0, maxDuration, 0),
+	}
 }
 
 func (a *Release) fields() []field.Field {

@@ -303,6 +303,7 @@ func ClientConfig(s plan.Settings, cluster, agent string, endpoints []string) cl
 	cfg.Cluster = cluster
 	cfg.Agent = agent
 	cfg.Connections = s.Connections
+	cfg.NearestReads = s.NearestReads
 	cfg.DialTimeout = s.DialTimeout
 	cfg.RequestTimeout = s.RequestTimeout
 	cfg.SilenceTimeout = s.SilenceTimeout

@@ -70,12 +70,21 @@ func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Ca
 
 // read reads the value of a lock.
 func (w *worker) read(ctx context.Context, a *plan.Read) bool {
-	var options []client.ReadOption
-	if a.Stale != 0 {
-		options = append(options, client.ReadStale(a.Stale))
+	c := history.Call{Worker: w.name, Operation: history.OpReadValue, Path: a.Path}
+	read := w.readService
+	switch {
+	case a.Guard > 0:
+		c.Cached, read = true, w.readGuard
+	case a.Cache > 0:
+		c.Cached, read = true, w.readCache
+		if !a.Sync {
+			c.Stale = a.Cache
+		}
+	default:
+		c.Stale = a.Stale
 	}
-	op := w.call(history.Call{Worker: w.name, Operation: history.OpReadValue, Path: a.Path, Stale: a.Stale})
-	v, err := w.client.Value(ctx, a.Path, options...)
+	op := w.call(c)
+	v, err := read(ctx, a)
 	if err != nil {
 		w.failed(op, history.OpReadValue, err)
 		return false
@@ -83,4 +92,11 @@ func (w *worker) read(ctx context.Context, a *plan.Read) bool {
 	w.versions[a.Path] = v.Version
 	w.returned(op, history.Return{Outcome: history.OutcomeOK, Value: value(v)})
 	return true
+}
+
+func (w *worker) readService(ctx context.Context, a *plan.Read) (client.Value, error) {
+	if a.Stale != 0 {
+		return w.client.Value(ctx, a.Path, client.ReadStale(a.Stale))
+	}
+	return w.client.Value(ctx, a.Path)
 }

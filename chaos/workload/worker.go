@@ -30,6 +30,7 @@ type worker struct {
 	written int
 	watches [maxSlots]*watching
 	begun   int // watches
+	caches  caches
 	// theft is the connection of the last Steal.
 	theft theft
 	// idle counts the consecutive steps that achieved nothing.
@@ -56,6 +57,7 @@ func (w *worker) run(ctx context.Context) {
 			break
 		}
 	}
+	w.caches.close()
 	if w.redis != nil {
 		w.redis.hangUp(w.redis.nodes...)
 	}

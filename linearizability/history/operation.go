@@ -52,6 +52,8 @@ type Call struct {
 	Scheme    Scheme `json:"scheme,omitzero"`
 	// Stale is the largest allowed age of a listing: 0 means linearizable, -1 any age.
 	Stale time.Duration `json:"stale_ns,omitzero"`
+	// Cached means that a cache of the client answers the read.
+	Cached bool `json:"cached,omitzero"`
 	// Limit and After select one page of a listing; Limit 0 means all rows.
 	Limit uint32 `json:"limit,omitzero"`
 	After string `json:"after,omitzero"`
@@ -125,7 +127,7 @@ const (
 	// OpSetValue: Session, Path, Token, Data, Checked, Version, GoesWithGrant; returns
 	// Value.
 	OpSetValue Operation = 30
-	// OpReadValue: Path, Stale; returns Value.
+	// OpReadValue: Path, Stale, Cached; returns Value.
 	OpReadValue Operation = 31
 	// OpSetRules: Session, Path, Hierarchy, Policy, Scheme; zero fields leave the current rule
 	// unchanged.

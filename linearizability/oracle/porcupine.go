@@ -165,7 +165,7 @@ func objectsOf(log *history.Log) []object {
 			}
 		}
 	}
-	for _, op := range withoutLeases(withoutKeys(all)) {
+	for _, op := range withoutCaches(log, withoutLeases(withoutKeys(all))) {
 		for i, c := range op.call.Parts() { // an acquire of several locks is an acquire of each
 			byPath[c.Path] = append(byPath[c.Path], operation{call: c, seq: op.seq, ended: op.ended, result: op.result.Part(i)})
 		}

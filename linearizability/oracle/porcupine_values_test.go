@@ -2,6 +2,7 @@ package oracle_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -127,4 +128,24 @@ func TestPorcupineCatchesWrongValues(t *testing.T) {
 			r.breaks(oracle.Porcupine{}.Oracle(), "the value of /x: ")
 		})
 	}
+}
+
+func TestPorcupineJudgesCachedReads(t *testing.T) {
+	findings := func(bound time.Duration, answers ...string) int {
+		r := newRun(t)
+		a, b := r.join("c1"), r.join("c2")
+		versions := map[string]uint64{"old": a.set("/x", "old", -1).Version}
+		versions["new"] = a.set("/x", "new", -1).Version
+		a.set("/x", "newest", -1)
+		for _, data := range answers {
+			r.pass(time.Second)
+			op := b.call(history.Call{Operation: history.OpReadValue, Path: "/x", Cached: true, Stale: bound})
+			b.returned(op, history.Return{Outcome: history.OutcomeOK, Value: history.Value{Data: data, Version: versions[data]}})
+		}
+		return len(oracle.Porcupine{}.Check(&r.log).Findings)
+	}
+	require.Zero(t, findings(time.Minute, "", "old", "old", "old", "new"))
+	require.Positive(t, findings(3500*time.Millisecond, "old", "old", "old", "old"), "too old")
+	require.Positive(t, findings(time.Minute, "new", ""), "goes back")
+	require.Positive(t, findings(0, "new"), "a guard")
 }

@@ -1,0 +1,61 @@
+package workload
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"lockstep/chaos/plan"
+	"lockstep/client"
+	"lockstep/client/cache"
+)
+
+// caches holds a worker's cache of all locks for each bound, and its guard for each path.
+type caches struct {
+	bounded map[time.Duration]*cache.Cache
+	guards  map[string]*cache.Guarded[client.Value]
+	all     []io.Closer
+}
+
+func (c *caches) close() {
+	for _, one := range c.all {
+		_ = one.Close() // never fails
+	}
+}
+
+// cacheOf returns the cache with a key, and opens it at its first use.
+func cacheOf[K comparable, C io.Closer](c *caches, byKey *map[K]C, key K, open func() C) C {
+	if *byKey == nil {
+		*byKey = map[K]C{}
+	}
+	if _, found := (*byKey)[key]; !found {
+		(*byKey)[key] = open()
+		c.all = append(c.all, (*byKey)[key])
+	}
+	return (*byKey)[key]
+}
+
+func (w *worker) readCache(ctx context.Context, a *plan.Read) (client.Value, error) {
+	k := cacheOf(&w.caches, &w.caches.bounded, a.Cache, func() *cache.Cache { return cache.New(w.client, "/", cache.Bound(a.Cache)) })
+	if a.Sync {
+		if err := k.Sync(ctx); err != nil {
+			return client.Value{}, err
+		}
+	}
+	if !a.Listed {
+		return k.Value(ctx, a.Path)
+	}
+	locks, err := k.List(ctx, a.Path)
+	if len(locks) == 0 || locks[0].Path != a.Path || locks[0].Value == nil {
+		return client.Value{}, err
+	}
+	return *locks[0].Value, nil
+}
+
+func (w *worker) readGuard(ctx context.Context, a *plan.Read) (client.Value, error) {
+	load := func(ctx context.Context, _ *client.GrantInfo) (client.Value, error) {
+		return w.client.Value(ctx, a.Path)
+	}
+	open := func() *cache.Guarded[client.Value] { return cache.Guard(w.client, a.Path, cache.Lease(a.Guard), load) }
+	return cacheOf(&w.caches, &w.caches.guards, a.Path, open).Get(ctx)
+}

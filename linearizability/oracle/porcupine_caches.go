@@ -1,0 +1,55 @@
+package oracle
+
+import (
+	"sort"
+	"time"
+
+	"lockstep/linearizability/history"
+)
+
+// withoutCaches translates a cached read into a linearizable one that began one bound earlier. A guard's bound is 0. Caches promise
+// nothing if the clocks drift more than is permitted.
+//
+// Such reads overlap by the hundred, and the search would try all their subsets. So a read does not begin before the write of its
+// value, nor before the previous read of its cache, which never goes back. Of a run of equal answers only the first and the last count.
+func withoutCaches(log *history.Log, all []*operation) (plain []*operation) {
+	type reader struct {
+		worker, path string
+		bound        time.Duration
+	}
+	written, reads := map[string]uint64{}, map[reader][]*operation{}
+	for _, op := range all {
+		if op.call.Data != "" && written[op.call.Data] == 0 {
+			written[op.call.Data] = op.seq
+		}
+	}
+	promised := log.Header().DriftPercent <= log.Header().RatePercent
+	for _, op := range all {
+		c, told := op.call, op.result.Value
+		if c.Cached && !promised {
+			continue
+		}
+		if c.Cached && c.Stale > 0 && op.succeeded() {
+			by := reader{c.Worker, c.Path, c.Stale}
+			before, n := reads[by], len(reads[by])
+			op.call.Stale = 0
+			op.seq = max(eventBefore(log, op.seq, c.Stale), min(written[told.Data], op.ended))
+			if n > 0 {
+				op.seq = max(op.seq, before[n-1].seq)
+			}
+			if n > 1 && before[n-1].result.Value == told && before[n-2].result.Value == told {
+				*before[n-1] = *op
+				continue
+			}
+			reads[by] = append(before, op)
+		}
+		plain = append(plain, op)
+	}
+	return plain
+}
+
+// eventBefore returns the first event that happened at most d before another.
+func eventBefore(log *history.Log, seq uint64, d time.Duration) uint64 {
+	from := log.Lines[seq-1].At - d
+	return log.Lines[sort.Search(int(seq-1), func(i int) bool { return log.Lines[i].At >= from })].Seq
+}
