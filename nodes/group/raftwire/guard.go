@@ -2,6 +2,7 @@ package raftwire
 
 import (
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -29,10 +30,32 @@ func (g *guard) failed(format string, args ...any) {
 	g.fatal("%w", &StoreError{fmt.Errorf(format, args...)})
 }
 
-// watch starts a timer for a call that accesses a disk. The caller stops the timer when the call
-// returns. The timer fires even if the call blocks forever.
-func (g *guard) watch(operation string) clockwork.Timer {
-	return g.clock.AfterFunc(g.deadline, func() { g.stalled(operation) })
+// watchdog times one call that accesses a disk.
+type watchdog struct {
+	timer   clockwork.Timer
+	stopped atomic.Bool
+}
+
+// Stop is called when the call has returned.
+func (w *watchdog) Stop() {
+	w.stopped.Store(true)
+	w.timer.Stop()
+}
+
+// watch halts the process unless the caller stops the watchdog within the deadline, even if the call blocks forever.
+//
+// After a pause of the process or its machine, a timer is due before a finished call can return. So the last quarter of the
+// deadline has its own timer, which starts only once the process runs.
+func (g *guard) watch(operation string) *watchdog {
+	w, last := new(watchdog), g.deadline/4
+	w.timer = g.clock.AfterFunc(g.deadline-last, func() {
+		g.clock.AfterFunc(last, func() {
+			if !w.stopped.Load() {
+				g.stalled(operation)
+			}
+		})
+	})
+	return w
 }
 
 func (g *guard) stalled(operation string) {

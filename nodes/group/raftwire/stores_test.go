@@ -178,7 +178,9 @@ func TestU5_AStalledWriteHaltsAfterItsDeadline(t *testing.T) {
 				run(g, func() error { close(stalled); <-free; return raft.ErrLogNotFound })
 			}()
 			<-stalled
-			clock.Advance(10*time.Second - 1)
+			clock.Advance(7500 * time.Millisecond) // one long step would be a pause of the process
+			require.NoError(t, clock.BlockUntilContext(t.Context(), 1))
+			clock.Advance(2500*time.Millisecond - 1)
 			require.Empty(t, h.reason())
 			clock.Advance(1)
 			<-h.first
