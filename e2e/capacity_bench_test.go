@@ -1,0 +1,84 @@
+//go:build unix
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"lockstep/client"
+	"lockstep/e2e/harness"
+)
+
+// The load of docs/capacity.md: so many servers with one client each, and so many callers in each server.
+const capacityServers, capacityCallers = 16, 16
+
+// BenchmarkCapacity measures how many pairs a second a cluster serves at most. Then it offers fixed rates, kills the leader, and
+// measures how long callers stay behind their schedule.
+func BenchmarkCapacity(b *testing.B) {
+	const steady, afterKill, onTime = 6 * time.Second, 10 * time.Second, 100 * time.Millisecond
+	for _, nodes := range []int{3, 5} {
+		b.Run(fmt.Sprint("limit/nodes=", nodes), func(b *testing.B) {
+			pairs := offerPairs(b, harness.StartCluster(b, harness.Options{Nodes: nodes}), 1e9, steady, func() {})
+			b.ReportMetric(float64(len(pairs))/steady.Seconds(), "pairs/s")
+		})
+	}
+	for _, rate := range []float64{2000, 6000, 12000} {
+		b.Run(fmt.Sprint("failover/rate=", rate), func(b *testing.B) {
+			c := harness.StartCluster(b, harness.Options{})
+			leader := c.WaitLeader(b)
+			var before []time.Duration
+			var longest, caughtUp time.Duration
+			for _, p := range offerPairs(b, c, rate, steady+afterKill, func() { time.Sleep(steady); leader.Kill(b) }) {
+				switch {
+				case p.done < steady:
+					before = append(before, p.done-p.due)
+				case p.done-p.due > onTime:
+					longest, caughtUp = max(longest, p.done-p.due), max(caughtUp, p.done-steady)
+				}
+			}
+			slices.Sort(before)
+			b.ReportMetric(before[len(before)*99/100].Seconds()*1000, "steady-p99-ms")
+			b.ReportMetric(longest.Seconds(), "longest-wait-s")
+			b.ReportMetric(caughtUp.Seconds(), "caught-up-s")
+		})
+	}
+}
+
+// scheduledPair has times since the start of the load.
+type scheduledPair struct{ due, done time.Duration }
+
+// offerPairs acquires and releases locks at a rate, while meanwhile runs. A caller that is late does not skip its turns.
+func offerPairs(b *testing.B, c *harness.Cluster, perSecond float64, length time.Duration, meanwhile func()) []scheduledPair {
+	b.Helper()
+	nothing := func(context.Context, *client.Grant) error { return nil }
+	clients := make([]*client.Client, capacityServers)
+	for i := range clients {
+		clients[i] = c.Client(b)
+		require.NoError(b, clients[i].Do(b.Context(), "/up", nothing))
+	}
+	pairs, began := make([][]scheduledPair, capacityServers*capacityCallers), time.Now()
+	var callers errgroup.Group
+	for i := range pairs {
+		callers.Go(func() error {
+			for turn := i; time.Since(began) < length; turn += len(pairs) {
+				due := time.Duration(float64(turn) / perSecond * float64(time.Second))
+				time.Sleep(due - time.Since(began))
+				if err := clients[i%len(clients)].Do(b.Context(), fmt.Sprint("/orders/", turn), nothing); err != nil {
+					return err
+				}
+				pairs[i] = append(pairs[i], scheduledPair{due, time.Since(began)})
+			}
+			return nil
+		})
+	}
+	meanwhile()
+	require.NoError(b, callers.Wait())
+	return slices.Concat(pairs...)
+}
