@@ -259,6 +259,8 @@ var errReleased = &Error{Err: ErrLost, Reason: ReasonReleased}
 type CompactedError struct {
 	// Oldest is the oldest position that the watch could have resumed after.
 	Oldest Position
+	// Restored is set instead if the cluster has begun a new epoch. The listing may then be older than earlier events.
+	Restored bool
 	// Locks lists all locks below the watched prefix.
 	Locks []LockInfo
 	// Position is the position of the listing, Time its log time, and Clock the time of day. Both are zero if there are no locks.
@@ -269,6 +271,9 @@ type CompactedError struct {
 
 // Error implements error.
 func (e *CompactedError) Error() string {
+	if e.Restored {
+		return fmt.Sprintf("%v; a fresh listing was taken at %v", ReasonNewEpoch, e.Position)
+	}
 	return fmt.Sprintf("%v: oldest position is %v; a fresh listing of %d locks was taken at %v",
 		ReasonCompacted, e.Oldest, len(e.Locks), e.Position)
 }

@@ -23,7 +23,7 @@ func (c *Client) UpdateValue(ctx context.Context, path string, update func(old [
 		}
 	}()
 	for tries := 0; ; tries++ {
-		old, err := c.Value(ctx, path, ReadPageTimeout(c.cfg.RequestTimeout))
+		old, err := c.Value(ctx, path)
 		if err != nil {
 			return Value{}, err
 		}

@@ -128,7 +128,7 @@ func (h *watchHub) restored() {
 		if w.after != nil {
 			w.after = nil
 			w.listing = true
-			w.gone = &CompactedError{}
+			w.gone = &CompactedError{Restored: true}
 		}
 	}
 }

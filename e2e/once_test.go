@@ -118,6 +118,7 @@ func TestJoinWaitsForTheGateAndRefusesANameInUse(t *testing.T) {
 	p := c.CLI(t, "join", "/workers", "a", "--as", "first", "--", "sh", "-c", "echo working; exec sleep 600")
 	p.Line(t, "lockstep: waiting to join")
 	exits(t, c, 1, "no value", "get", "/workers/a")
+	exits(t, c, 75, "explain /workers/.gate", "join", "/workers", "b", "--wait", "1s", "--", "true")
 	require.NoError(t, gate.Release(t.Context()))
 	p.Line(t, "working")
 	for _, wait := range []string{"0s", "100ms"} {

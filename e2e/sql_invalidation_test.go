@@ -85,7 +85,8 @@ type cachedRow struct {
 func (r *cachedRow) start(t *testing.T, b *sqlBreakpoint, args ...string) *harness.Process {
 	t.Helper()
 	return harness.Start(t, harness.Command{Path: r.program, Args: args, Env: []string{
-		client.EnvData + "=" + r.cluster.Data, client.EnvTransport + "=" + r.transport, "DATABASE_URL=" + b.url(t, r.sqlSchema), "LOCK=/" + r.name,
+		client.EnvData + "=" + r.cluster.Data, client.EnvTransport + "=" + r.transport,
+		"DATABASE_URL=" + b.url(t, r.sqlSchema), "LOCK=/" + r.name,
 	}})
 }
 

@@ -20,8 +20,8 @@ const (
 	opRead = "read cache"
 )
 
-// ReasonTooLarge comes with client.ErrInvalid: one answer needs more memory than the whole cache may use.
-const ReasonTooLarge client.Reason = "the answer is larger than the cache"
+// ErrTooLarge comes with client.ErrInvalid: one answer needs more memory than the whole cache may use.
+const ErrTooLarge client.Reason = "the answer is larger than the cache"
 
 // Option configures New.
 type Option func(*Cache)
@@ -41,7 +41,7 @@ func MaxBytes(n int) Option { return func(k *Cache) { k.entries.maxBytes = n } }
 // current. Without the watch, for example beyond a quota, every read goes to the cluster, and Sync says why.
 //
 // The methods return these errors:
-//   - [client.ErrInvalid]: an option is invalid, the path is not below the prefix, or the answer is too large ([ReasonTooLarge]).
+//   - [client.ErrInvalid]: an option is invalid, the path is not below the prefix, or the answer is too large ([ErrTooLarge]).
 //   - [client.ErrUnavailable]: no node answered before ctx or the request timeout ended, or the cache is closed.
 //   - [client.ErrNotPermitted]: the client may not read the path.
 type Cache struct {

@@ -258,7 +258,7 @@ func TestCacheStaysWithinItsBytes(t *testing.T) {
 		}
 		require.EqualValues(t, 10, k.Stats().Loads, "the entry in use stays")
 		_, err := k.List(t.Context(), "/s")
-		require.ErrorIs(t, err, cache.ReasonTooLarge)
+		require.ErrorIs(t, err, cache.ErrTooLarge)
 		require.ErrorContains(t, err, "raise cache.MaxBytes")
 	})
 }

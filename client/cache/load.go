@@ -62,7 +62,7 @@ func (k *Cache) fetch(l *load, maxBytes int) error {
 	}
 	if l.bytes > maxBytes {
 		err := invalid(l.key.path, "it needs more than %d bytes: raise cache.MaxBytes, or read fewer locks at once", maxBytes)
-		err.Reason = ReasonTooLarge
+		err.Reason = ErrTooLarge
 		return err
 	}
 	l.last = listing.Read().Position

@@ -68,8 +68,8 @@ func Join(ctx context.Context, c *client.Client, group, name string, data []byte
 }
 
 // Enter is the second half of Join, for a caller that holds the lock at Path exclusively. The caller must release that grant after
-// an error, and when the membership's context ends.
-func Enter(ctx context.Context, c *client.Client, grant *client.Grant, data []byte) (*Membership, error) {
+// an error, and when the membership's context ends. client.WithWait limits the wait for a frozen group.
+func Enter(ctx context.Context, c *client.Client, grant *client.Grant, data []byte, opts ...client.LockOption) (*Membership, error) {
 	if len(data) == 0 {
 		return nil, &client.Error{Op: "join", Path: grant.Path(), Err: client.ErrInvalid, Detail: "the data of a member must not be empty"}
 	}
@@ -77,7 +77,7 @@ func Enter(ctx context.Context, c *client.Client, grant *client.Grant, data []by
 	err := m.passGate(ctx, func() error {
 		_, err := grant.SetValue(ctx, data, client.UntilReleased())
 		return err
-	})
+	}, opts...)
 	if err != nil {
 		return nil, err
 	}
@@ -105,10 +105,10 @@ func (m *Membership) Leave(ctx context.Context) error {
 
 // passGate makes a change while the group is not frozen. The gate and the member's lock have one session, so a process that has lost
 // the gate can no longer make the change.
-func (m *Membership) passGate(ctx context.Context, change func() error) error {
+func (m *Membership) passGate(ctx context.Context, change func() error, opts ...client.LockOption) error {
 	gate := m.grant.Session().Lock(path.Dir(m.grant.Path())+"/"+gateName, client.WithMode(client.ModeShared))
 	for tries := 0; ; tries++ {
-		err := gate.Do(ctx, func(context.Context, *client.Grant) error { return change() })
+		err := gate.Do(ctx, func(context.Context, *client.Grant) error { return change() }, opts...)
 		if !errors.Is(err, client.ReasonDeadlock) || !m.client.Backoff(ctx, tries) {
 			return err
 		}

@@ -37,6 +37,7 @@ func New(c *client.Client, path string, limit int, window time.Duration) *Limite
 //
 // Errors:
 //   - [ErrOtherRate]: others use the path with another rate.
+//   - client.ErrUnavailable: the service is down, so the request has no place in the queue.
 //   - client.ErrInvalid: the rate is out of bounds, or n is not from 1 to the limit.
 //   - Any other error of client.Client.AcquireLease, except client.ErrLost and client.ReasonDeadlock: Wait then asks again.
 func (l *Limiter) Wait(ctx context.Context, n int) error {

@@ -18,7 +18,7 @@ func TestIdleWatchDiffersFromADeadOne(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		node := b.Followers()[0]
 		u := b.user("a", node)
-		hasty := streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", &lockstepv1.StartWatch{Prefix: "/x", ConfirmMs: 1}, connect.WithGRPCWeb())
+		hasty := streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", &lockstepv1.StartWatch{Prefix: "/", ConfirmMs: 1}, connect.WithGRPCWeb())
 		require.Contains(t, next(t, hasty).GetEnded().GetDetail(), "at least 250")
 		require.NoError(t, hasty.Close())
 

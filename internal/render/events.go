@@ -60,8 +60,16 @@ func WriteGap(w io.Writer, f Format, gap *client.CompactedError) error {
 			Locks    []client.LockInfo `json:"locks"`
 		}{"history gone", gap.Oldest, gap.Position, gap.Locks}, clockOf(gap.Time, gap.Clock))
 	}
-	text := fmt.Sprintf("events before %v are no longer kept; what is held at %v:", gap.Oldest, gap.Position)
+	text := fmt.Sprintf("%s; what is held at %v:", WhyGap(gap), gap.Position)
 	return printEvent(w, gap.Position, gap.Clock, "history gone", text, gap.Locks)
+}
+
+// WhyGap says why a watch has missed events.
+func WhyGap(gap *client.CompactedError) string {
+	if gap.Restored {
+		return "the cluster was restored, which may have undone recent changes"
+	}
+	return fmt.Sprintf("events before %v are no longer kept", gap.Oldest)
 }
 
 func lockLine(l client.LockInfo) string {

@@ -21,8 +21,7 @@ func Watch(ctx context.Context, c *client.Client, out Output, prefix string, opt
 			case last:
 			case client.EventUnconfirmed:
 				last = event.Kind
-				out.Notef(
-					"the service has no leader, or does not answer; waiting for it; no events will be lost. To see which nodes answer: lockstep status")
+				out.Notef("the service has no leader, or does not answer; waiting for it. To see which nodes answer: lockstep status")
 			case client.EventConfirmed:
 				last = event.Kind
 				out.Notef("the service is available again")

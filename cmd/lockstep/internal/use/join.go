@@ -3,6 +3,7 @@ package use
 import (
 	"context"
 	"errors"
+	"path"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,6 +12,7 @@ import (
 	"lockstep/client/members"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/guard"
+	"lockstep/internal/quote"
 )
 
 // nameSlack is how much longer than its TTL the session of a crashed member may keep the name, as during a change of leader.
@@ -29,7 +31,7 @@ holds the lock GROUP/NAME, whose value is the text of --as. To add a node to the
 
 CMD is stopped before others see the member go, as with "lockstep lock", and gets the same
 environment and exit codes. After a crash, the old process keeps the name for up to --ttl, and
-lockstep waits for that. 75 means that another process still has the name at the end of --wait.
+lockstep waits for that. 75 means that the name is in use, or the group frozen, when --wait ends.
 
 While somebody holds GROUP/.gate, the group is frozen: new members wait. A member whose CMD
 exits with 0 by itself stays listed meanwhile, for at most --ttl. Any other end counts at once.`,
@@ -58,20 +60,23 @@ exits with 0 by itself stays listed meanwhile, for at most --ttl. Any other end 
 			if f.wait < 0 {
 				return cli.Usagef("lockstep join: --wait %v is negative: want a time such as 30s", f.wait)
 			}
-			if !cmd.Flags().Changed("wait") {
+			if cmd.Flags().Changed("wait") {
+				f.joinBy = time.Now().Add(f.wait)
+			} else {
 				f.wait = f.ttl + nameSlack
 			}
 			f.value, f.began = []byte(as), time.Now()
 			err = runLocked(cmd.Context(), conn, out, []client.LockRequest{{Path: at}}, args[2:], f)
 			if errors.As(err, new(conflict)) {
-				return &cli.Error{Text: at + ": " + members.ErrNameInUse.Error(), Code: cli.ExitNotAcquired, Hint: "give each process its own NAME"}
+				hint := "give each process its own NAME; after a restore, an old session keeps it for minutes: lockstep explain " + quote.Arg(at)
+				return &cli.Error{Text: at + ": " + members.ErrNameInUse.Error(), Code: cli.ExitNotAcquired, Hint: hint}
 			}
 			return err
 		},
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&as, "as", cli.ProcessName(), "address or other text that others see with the name")
-	flags.DurationVar(&f.wait, "wait", 0, "give up if the name is still in use after this long (default: 10s more than --ttl)")
+	flags.DurationVar(&f.wait, "wait", 0, "give up after this long (default: --ttl plus 10s for the name, and no limit for a frozen group)")
 	flags.DurationVar(&f.ttl, "ttl", defaultTTL, "session TTL: the member is removed after this long without a heartbeat")
 	flags.DurationVar(&f.yield, "yield", defaultYield, "how long CMD may take to stop after the member's lock is revoked")
 	flags.BoolVar(&f.killDaemons, "kill-daemons", guard.CanKillDaemons(), killDaemonsUsage)
@@ -80,8 +85,15 @@ exits with 0 by itself stays listed meanwhile, for at most --ttl. Any other end 
 
 // enterGroup makes the job a member, once its group is not frozen.
 func (j *job) enterGroup(ctx context.Context) (err error) {
-	defer showProgress(j.out, progressDelay, "waiting to join: the group may be frozen")()
-	j.member, err = members.Enter(ctx, j.client, j.held[0], j.flags.value)
+	defer showProgress(j.out, progressDelay, "waiting to join: "+j.frozenHint())()
+	var wait []client.LockOption
+	if by := j.flags.joinBy; !by.IsZero() {
+		wait = append(wait, client.WithWait(max(time.Until(by), time.Millisecond)))
+	}
+	j.member, err = members.Enter(ctx, j.client, j.held[0], j.flags.value, wait...)
+	if errors.Is(err, client.ErrTimeout) && ctx.Err() == nil {
+		return &cli.Error{Text: "the wait to join is over", Code: cli.ExitNotAcquired, Hint: j.frozenHint()}
+	}
 	return err
 }
 
@@ -90,6 +102,10 @@ func (j *job) leaveGroup(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, j.flags.ttl)
 	defer cancel()
 	defer context.AfterFunc(j.revoked, cancel)()
-	defer showProgress(j.out, progressDelay, "waiting to leave: the group may be frozen")()
+	defer showProgress(j.out, progressDelay, "waiting to leave: "+j.frozenHint())()
 	_ = j.member.Leave(ctx) // otherwise the member goes with its session
+}
+
+func (j *job) frozenHint() string {
+	return "the group may be frozen; see: lockstep explain " + quote.Arg(path.Dir(j.held[0].Path())+"/.gate")
 }

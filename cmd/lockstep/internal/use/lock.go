@@ -66,7 +66,9 @@ type lockFlags struct {
 	value []byte
 	// joins: the lock is the name of a member of a group, and value is its data.
 	joins bool
-	once  onceFlags
+	// joinBy, unless it is zero, ends the wait for a frozen group.
+	joinBy time.Time
+	once   onceFlags
 }
 
 func lockCommand(conn *cli.Connector, out cli.Output) *cobra.Command {

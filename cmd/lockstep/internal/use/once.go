@@ -106,10 +106,11 @@ func runOnce(ctx context.Context, conn *cli.Connector, out cli.Output, locks []c
 	deadline := f.began.Add(f.wait)
 	for tries := 0; ; tries++ {
 		err := runLocked(ctx, conn, out, locks, command, f)
-		if errors.Is(err, client.ErrTimeout) && ctx.Err() == nil {
+		over := time.Until(deadline) <= outagePause
+		if ctx.Err() == nil && (errors.Is(err, client.ErrTimeout) || over && errors.Is(err, client.ErrUnavailable)) {
 			out.Notef("the tick %s has not run on this host; to see what has run: lockstep get %s", f.once.id, quote.Arg(locks[0].Path))
 		}
-		if !isOutage(err) || ctx.Err() != nil || time.Until(deadline) <= outagePause {
+		if !isOutage(err) || ctx.Err() != nil || over {
 			return err
 		}
 		if tries == 0 {
@@ -166,7 +167,8 @@ func (j *job) beginTick(ctx context.Context) (due bool, err error) {
 	case j.tick == nil:
 		o.noteDone(j.out)
 	case early > maxEarly:
-		j.out.Notef("running the tick %s %v early; it will not run again at its time", o.id, early.Round(time.Minute))
+		j.out.Notef("running the tick %s %v early; it will not run again at its time. For an extra run, leave --once-per out",
+			o.id, early.Round(time.Minute))
 	}
 	return j.tick != nil, err
 }

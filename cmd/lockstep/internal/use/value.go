@@ -21,7 +21,7 @@ import (
 var errWriteHeld error = &cli.Error{
 	Text: "only the exclusive holder of a lock may write its value",
 	Code: cli.ExitNotAcquired,
-	Hint: "write with the holder's token, or wait until the lock is free: lockstep set --help",
+	Hint: "to wait for the lock and then write: lockstep lock PATH -- lockstep set PATH VALUE",
 }
 
 // lockValue is the output of `lockstep get` and `lockstep set`.

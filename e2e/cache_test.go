@@ -1,0 +1,55 @@
+//go:build unix
+
+package e2e
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/cache"
+	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
+)
+
+// A restore changes a value without an event, and the new log has lower positions than the cached entry.
+func TestCachesAndFollowersGoBackWithARestore(t *testing.T) {
+	testenv.Slow(t, "restores a backup")
+	c, file := harness.StartCluster(t, harness.Options{Nodes: 1}), filepath.Join(t.TempDir(), "x.backup")
+	run, node := operating(t, c), c.Nodes[0]
+	run(0, "set /config saved")
+	run(0, "backup save "+file)
+	run(0, "set /config lost")
+	follower := harness.Start(t, harness.Command{
+		Path: harness.Binary(t, "lockstep"), Args: []string{"get", "/config", "--follow", "--data", c.Data},
+	})
+	follower.Line(t, "lost")
+	var caches []*cache.Cache
+	for _, reader := range []*client.Client{c.Client(t), c.Client(t, client.WithNearestReads())} {
+		k := cache.New(reader, "/config", cache.Bound(time.Hour))
+		defer k.Close()
+		caches = append(caches, k)
+	}
+	allHave := func(want string) {
+		for _, k := range caches {
+			require.NoError(t, k.Sync(t.Context()))
+			value, err := k.Value(t.Context(), "/config")
+			require.NoError(t, err)
+			require.Equal(t, want, string(value.Data))
+		}
+	}
+	allHave("lost")
+
+	node.Kill(t)
+	c.Wipe(t, node)
+	run(0, "backup restore "+file+" --node-config "+filepath.Join(c.Data, node.Name, "node.yaml"))
+	node.Start(t)
+	follower.Line(t, "saved")
+	allHave("saved")
+	run(0, "set /config new")
+	allHave("new")
+	require.Contains(t, follower.Output(), "the cluster was restored")
+}
