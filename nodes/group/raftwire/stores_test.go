@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -169,24 +170,24 @@ func TestU5_AStalledWriteHaltsAfterItsDeadline(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			clock, h := clockwork.NewFakeClock(), newHalts()
-			stalled, free := make(chan struct{}), make(chan struct{})
-			g := &guard{clock: clock, deadline: 10 * time.Second, halt: h.halt}
-			returned := make(chan struct{})
-			go func() {
-				defer close(returned)
-				run(g, func() error { close(stalled); <-free; return raft.ErrLogNotFound })
-			}()
-			<-stalled
-			clock.Advance(7500 * time.Millisecond) // one long step would be a pause of the process
-			require.NoError(t, clock.BlockUntilContext(t.Context(), 1))
-			clock.Advance(2500*time.Millisecond - 1)
-			require.Empty(t, h.reason())
-			clock.Advance(1)
-			<-h.first
-			require.Contains(t, h.reason(), "has taken longer than 10s: the disk is stalled")
-			close(free)
-			<-returned
+			synctest.Test(t, func(t *testing.T) {
+				clock, h := clockwork.NewRealClock(), newHalts()
+				stalled, free := make(chan struct{}), make(chan struct{})
+				g := &guard{clock: clock, deadline: 10 * time.Second, halt: h.halt}
+				returned := make(chan struct{})
+				go func() {
+					defer close(returned)
+					run(g, func() error { close(stalled); <-free; return raft.ErrLogNotFound })
+				}()
+				<-stalled
+				clock.Sleep(10*time.Second - 1)
+				require.Empty(t, h.reason())
+				clock.Sleep(1)
+				synctest.Wait()
+				require.Contains(t, h.reason(), "has taken longer than 10s: the disk is stalled")
+				close(free)
+				<-returned
+			})
 		})
 	}
 }
