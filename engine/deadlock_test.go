@@ -159,7 +159,7 @@ func TestProp_DeadlocksAreNeitherMissedNorInventedNorRefusedTwice(t *testing.T) 
 			var victims []WaiterID
 			out := c.apply(cmd)
 			for _, ev := range out.Events {
-				if ev.Kind == EventWaitEnded && ev.Reason == EndDeadlock {
+				if ev.Kind == EventWaitEnded && ev.Reason == EndDeadlock && !slices.Contains(victims, ev.Waiter) { // one event for each lock
 					victims = append(victims, ev.Waiter)
 				}
 			}

@@ -469,7 +469,7 @@ func TestCallerThatHasEndedGetsNothing(t *testing.T) {
 		assert.True(t, h.Ended())
 		servesNothing := []string{
 			"Close", "Principal", "Ended", "IgnoreEvents", "ShedAfter", "Permit",
-			"Charge", "ChargeOverhead", "Reserve", "WaitToDecode", "Sending", "Work",
+			"Charge", "ChargeEncoding", "ChargeOverhead", "Reserve", "WaitToDecode", "Sending", "Work",
 		}
 		for method := range reflect.TypeOf(h.Caller).Methods() {
 			if !slices.Contains(servesNothing, method.Name) {
