@@ -49,7 +49,8 @@ type term[T any] struct {
 //
 // Get is linearizable if the data changes only under the exclusive lock at path, or with hierarchy under one above or below it.
 // Writers must wait for that lock, as Client.Do does: a try, and a write without a token, are refused while any reader caches. The
-// guard releases its lease when it sees a waiter. It never extends a lease, so a waiter that it does not see is still next.
+// guard releases its lease when it sees a waiter. It never extends a lease, so a waiter that it does not see is still next. Do not
+// use it in a namespace with the policy random, where readers can starve a writer, or with wait-die, which refuses new writers.
 //
 // Values of these locks qualify, except one that ends with its grant after that grant was downgraded.
 //

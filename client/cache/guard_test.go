@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/client/cache"
 )
 
@@ -109,4 +110,40 @@ func TestGuardKeepsNoError(t *testing.T) {
 		r.broken.Store(false)
 		b.isCurrent(r)
 	})
+}
+
+// The policy random fails this test: it lets new readers overtake a writer, whether or not they are guards.
+func TestBusyGuardsStarveNoWriter(t *testing.T) {
+	for name, rule := range map[string]admin.Rule{
+		"fifo": admin.RulePolicy(client.PolicyFIFO), "priority": admin.RulePolicy(client.PolicyPriority),
+		"hybrid": admin.RulePolicy(client.PolicyHybrid), "deadline": admin.RulePolicy(client.PolicyDeadline),
+		"wound-wait": admin.RuleDeadlocks(client.DeadlocksWoundWait),
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBed(t, func(t *testing.T, b *bed) {
+				require.NoError(t, admin.New(b.writer).SetRules(t.Context(), "/db", rule))
+				ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+				var readers sync.WaitGroup
+				defer readers.Wait()
+				defer stop()
+				for range 5 {
+					r := b.guard("/db/row", 5*time.Second)
+					readers.Go(func() {
+						for ; ctx.Err() == nil; clock.Sleep(20 * time.Millisecond) {
+							b.isCurrent(r)
+						}
+					})
+				}
+				for _, path := range []string{"/db/row", "/db", "/db/row/field"} {
+					clock.Sleep(time.Second)
+					// While this reader keeps the writer waiting, the guards try again.
+					slow := client.LeaseRequest{Path: "/db/row", TTL: time.Second}
+					require.NoError(t, errOf(b.writer.AcquireLease(ctx, slow, client.WithMode(client.ModeShared))))
+					began := clock.Now()
+					require.NoError(t, b.writer.Do(ctx, path, func(context.Context, *client.Grant) error { return nil }))
+					require.Less(t, clock.Since(began), 2*time.Second, path)
+				}
+			})
+		})
+	}
 }
