@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"lockstep/engine"
+	"lockstep/nodes/splitbrain"
 )
 
 // inspectEvery is the number of entries between two inspections of a node's whole state.
@@ -62,13 +63,18 @@ func (i *Checker) ClusterVersionRose(index uint64, old []string) {
 	}
 }
 
-// UnexplainedSplitBrain records that a node reports a split brain which no fault has caused.
-func (i *Checker) UnexplainedSplitBrain(node, detail string) {
+// UnexplainedSplitBrain records that a node reports a split brain which no fault has caused. Different states are a finding of HASH.
+// A disk that has forgotten its promises, or a second history, is one of RAFT.
+func (i *Checker) UnexplainedSplitBrain(node string, f splitbrain.Finding) {
+	oracle := "RAFT"
+	if f.Kind == splitbrain.DivergedReplica {
+		oracle = "HASH"
+	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if !i.hash.alarmed {
 		i.hash.alarmed = true
-		i.found("HASH", "NoSplitBrainWithoutCause", "%s reports: %s", node, detail)
+		i.found(oracle, "NoSplitBrainWithoutCause", "%s reports: %s", node, f.Detail)
 	}
 }
 

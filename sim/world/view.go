@@ -81,7 +81,7 @@ func (n *node) checkAlarms() {
 	for _, f := range n.process.SplitBrain() {
 		explained := f.Kind == splitbrain.CopiedDisk && w.mayHaveCopies || f.Kind == splitbrain.RivalCluster && w.mayHaveRivals
 		if !explained {
-			w.deps.Inside.UnexplainedSplitBrain(n.name, f.Detail)
+			w.deps.Inside.UnexplainedSplitBrain(n.name, f)
 		}
 	}
 }
