@@ -210,11 +210,14 @@ func TestLateAnswerIsNeitherKeptNorShared(t *testing.T) {
 		k := b.cache("/s")
 		require.NoError(t, k.Sync(t.Context()))
 		b.Net().SetLatency(b.Leader(), b.host, 250*time.Millisecond)
-		go func() { assert.Empty(t, b.value(k, "/s/a")) }()
-		clock.Sleep(80 * time.Millisecond)
+		late := make(chan string, 1)
+		go func() { late <- b.value(k, "/s/a") }()
+		clock.Sleep(30 * time.Millisecond)
 		b.set("/s/a", "one")
 		require.NoError(t, k.Sync(t.Context()))
+		require.Empty(t, late, "the first answer must still be on its way")
 		require.Equal(t, "one", b.value(k, "/s/a"))
+		require.Empty(t, <-late)
 	})
 }
 
