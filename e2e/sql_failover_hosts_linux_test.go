@@ -106,8 +106,12 @@ func startDBPair(t *testing.T, c *harness.Cluster, edits ...string) *dbPair {
 
 // link returns an address that leads to another one, unless one of the hosts is cut off.
 func (p *dbPair) link(t *testing.T, to string, hosts ...*dbHost) string {
-	address := harness.FreeAddress(t)
-	require.NoError(t, p.relay.Serve(address, address, to))
+	var address string
+	// A process that another case is starting may briefly keep the socket with which FreeAddress has tried the port.
+	harness.Eventually(t, "a port for the relay", func() bool {
+		address = harness.FreeAddress(t)
+		return p.relay.Serve(address, address, to) == nil
+	})
 	for _, h := range hosts {
 		h.links = append(h.links, address)
 	}

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -172,11 +173,15 @@ func Ports() launch.Ports {
 	return launch.Ports{Listen: 10_000 + rand.IntN(20_000), Admin: 10_000 + rand.IntN(20_000)}
 }
 
-// FreeAddress returns a loopback address whose port is currently free for UDP and TCP.
+// handedOut has the results of FreeAddress. Their servers may not have started yet, or may be down.
+var handedOut sync.Map
+
+// FreeAddress returns a new loopback address whose port is currently free for UDP and TCP.
 func FreeAddress(t testing.TB) string {
 	t.Helper()
 	for range 100 {
-		if address := net.JoinHostPort("127.0.0.1", strconv.Itoa(Ports().Listen)); launch.Free(address) {
+		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(Ports().Listen))
+		if _, used := handedOut.LoadOrStore(address, true); !used && launch.Free(address) {
 			return address
 		}
 	}
