@@ -101,6 +101,9 @@ var omitted = []string{
 	"Revoke.reason", "Event.revoker", "Lock.state", "Lock.now_ns", "SessionInfo.opened_ns", "SessionInfo.left", "Deadlock.time_ns",
 	// What only serves to show leases to people.
 	"Grant.lease", "Event.lease", "SessionInfo.remaining_ns", "ListSessions.only", "ListSessions.without_leases",
+	// What only helps people to find a lock and its holder.
+	"ListLocks.search", "ListSessions.search", "Lock.waiting_since_ns", "Lock.attempts", "SessionInfo.ending",
+	"Grant.link", "Grant.trace_id", "Event.label", "Deadlock.Link.label",
 	// What only get-acl returns.
 	"ACL.version", "ACL.principal", "ACL.operator", "ACL.info", "ACL.usage",
 	// Passwords say who a caller is, and decide nothing about locks.

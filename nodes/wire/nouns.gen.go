@@ -392,6 +392,20 @@ func Grant(in *engine.Grant) (out *lockstepv1.Grant) {
 	return out
 }
 
+// toLink translates *engine.Link to *lockstepv1.Deadlock_Link.
+func toLink(in *engine.Link) (out *lockstepv1.Deadlock_Link) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.Deadlock_Link)
+	out.Session = uint64(in.Session)
+	out.Owner = uint64(in.Owner)
+	out.Path = in.Path
+	out.Mode = lockstepv1.Mode(in.Mode)
+	out.Token = uint64(in.Token)
+	return out
+}
+
 // toLockRequest translates *engine.LockRequest to *lockstepv1.LockRequest.
 func toLockRequest(in *engine.LockRequest) (out *lockstepv1.LockRequest) {
 	if in == nil {
@@ -449,20 +463,6 @@ func WaitOutcome(in *engine.WaitOutcome) (out *lockstepv1.WaitOutcome) {
 	return out
 }
 
-// toDeadlock_Link translates *engine.Link to *lockstepv1.Deadlock_Link.
-func toDeadlock_Link(in *engine.Link) (out *lockstepv1.Deadlock_Link) {
-	if in == nil {
-		return nil
-	}
-	out = new(lockstepv1.Deadlock_Link)
-	out.Session = uint64(in.Session)
-	out.Owner = uint64(in.Owner)
-	out.Path = in.Path
-	out.Mode = lockstepv1.Mode(in.Mode)
-	out.Token = uint64(in.Token)
-	return out
-}
-
 // Deadlock translates *engine.Deadlock to *lockstepv1.Deadlock.
 func Deadlock(in *engine.Deadlock) (out *lockstepv1.Deadlock) {
 	if in == nil {
@@ -474,7 +474,7 @@ func Deadlock(in *engine.Deadlock) (out *lockstepv1.Deadlock) {
 	if list := in.Links; len(list) > 0 {
 		out.Links = make([]*lockstepv1.Deadlock_Link, len(list))
 		for i := range list {
-			out.Links[i] = toDeadlock_Link(&list[i])
+			out.Links[i] = toLink(&list[i])
 		}
 	}
 	out.Length = in.Length

@@ -8,15 +8,16 @@ import (
 	"lockstep/engine/rights"
 )
 
-//lockstep:copy Grant(*engine.Grant) *lockstepv1.Grant Lease=-
+//lockstep:copy Grant(*engine.Grant) *lockstepv1.Grant Lease=- Link=- TraceId=-
+//lockstep:copy toLink(*engine.Link) *lockstepv1.Deadlock_Link Label=-
 //lockstep:copy Waiter(*engine.Waiter) *lockstepv1.Waiter Waiter=ID
 //lockstep:copy WaitOutcome(*engine.WaitOutcome) *lockstepv1.WaitOutcome
 //lockstep:copy Deadlock(*engine.Deadlock) *lockstepv1.Deadlock
 //lockstep:copy Explained(*engine.Explained) *lockstepv1.ExplainedWaiter InTheWay=By
-//lockstep:copy Event(*engine.Event) *lockstepv1.Event Node=- Principal=- ClockNs=- Lease=-
-//lockstep:copy Session(*engine.SessionInfo) *lockstepv1.SessionInfo Session=ID GrantsPosition=GrantsChanged
+//lockstep:copy Event(*engine.Event) *lockstepv1.Event Node=- Principal=- ClockNs=- Lease=- Label=-
+//lockstep:copy Session(*engine.SessionInfo) *lockstepv1.SessionInfo Session=ID GrantsPosition=GrantsChanged Ending=-
 //lockstep:also HeardNs=- RequestsPerSecond=- Address=- RemainingNs=-
-//lockstep:copy toLock(*engine.LockInfo) *lockstepv1.Lock State=- NowNs=-
+//lockstep:copy toLock(*engine.LockInfo) *lockstepv1.Lock State=- NowNs=- WaitingSinceNs=- Attempts=-
 //lockstep:copy toACL(*rights.List) *lockstepv1.ACL Version=- Principal=- Operator=- Info=- Usage=-
 //lockstep:copy toPassword(*rights.Password) *lockstepv1.Password Hash=- Revoke=-
 //lockstep:copy toAccessRule(*rights.Rule) *lockstepv1.AccessRule Rights=Verbs

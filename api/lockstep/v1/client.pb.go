@@ -344,6 +344,110 @@ func (WatchEnded_Reason) EnumDescriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60, 0}
 }
 
+type LockSearch_Order int32
+
+const (
+	// By path.
+	LockSearch_ORDER_UNSPECIFIED LockSearch_Order = 0
+	// Most waiters first, then most refused attempts, then by age.
+	LockSearch_ORDER_WAITERS LockSearch_Order = 1
+	// The lock with the oldest grant first.
+	LockSearch_ORDER_AGE LockSearch_Order = 2
+)
+
+// Enum value maps for LockSearch_Order.
+var (
+	LockSearch_Order_name = map[int32]string{
+		0: "ORDER_UNSPECIFIED",
+		1: "ORDER_WAITERS",
+		2: "ORDER_AGE",
+	}
+	LockSearch_Order_value = map[string]int32{
+		"ORDER_UNSPECIFIED": 0,
+		"ORDER_WAITERS":     1,
+		"ORDER_AGE":         2,
+	}
+)
+
+func (x LockSearch_Order) Enum() *LockSearch_Order {
+	p := new(LockSearch_Order)
+	*p = x
+	return p
+}
+
+func (x LockSearch_Order) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (LockSearch_Order) Descriptor() protoreflect.EnumDescriptor {
+	return file_lockstep_v1_client_proto_enumTypes[5].Descriptor()
+}
+
+func (LockSearch_Order) Type() protoreflect.EnumType {
+	return &file_lockstep_v1_client_proto_enumTypes[5]
+}
+
+func (x LockSearch_Order) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use LockSearch_Order.Descriptor instead.
+func (LockSearch_Order) EnumDescriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66, 0}
+}
+
+type SessionSearch_Order int32
+
+const (
+	// By number.
+	SessionSearch_ORDER_UNSPECIFIED SessionSearch_Order = 0
+	// Those that are about to end first, each group by the time that remains.
+	SessionSearch_ORDER_REMAINING SessionSearch_Order = 1
+	// Most grants first.
+	SessionSearch_ORDER_GRANTS SessionSearch_Order = 2
+)
+
+// Enum value maps for SessionSearch_Order.
+var (
+	SessionSearch_Order_name = map[int32]string{
+		0: "ORDER_UNSPECIFIED",
+		1: "ORDER_REMAINING",
+		2: "ORDER_GRANTS",
+	}
+	SessionSearch_Order_value = map[string]int32{
+		"ORDER_UNSPECIFIED": 0,
+		"ORDER_REMAINING":   1,
+		"ORDER_GRANTS":      2,
+	}
+)
+
+func (x SessionSearch_Order) Enum() *SessionSearch_Order {
+	p := new(SessionSearch_Order)
+	*p = x
+	return p
+}
+
+func (x SessionSearch_Order) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (SessionSearch_Order) Descriptor() protoreflect.EnumDescriptor {
+	return file_lockstep_v1_client_proto_enumTypes[6].Descriptor()
+}
+
+func (SessionSearch_Order) Type() protoreflect.EnumType {
+	return &file_lockstep_v1_client_proto_enumTypes[6]
+}
+
+func (x SessionSearch_Order) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use SessionSearch_Order.Descriptor instead.
+func (SessionSearch_Order) EnumDescriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69, 0}
+}
+
 type Leftover_Kind int32
 
 const (
@@ -383,11 +487,11 @@ func (x Leftover_Kind) String() string {
 }
 
 func (Leftover_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_lockstep_v1_client_proto_enumTypes[5].Descriptor()
+	return file_lockstep_v1_client_proto_enumTypes[7].Descriptor()
 }
 
 func (Leftover_Kind) Type() protoreflect.EnumType {
-	return &file_lockstep_v1_client_proto_enumTypes[5]
+	return &file_lockstep_v1_client_proto_enumTypes[7]
 }
 
 func (x Leftover_Kind) Number() protoreflect.EnumNumber {
@@ -396,7 +500,7 @@ func (x Leftover_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Leftover_Kind.Descriptor instead.
 func (Leftover_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93, 0}
 }
 
 type ChangeMember_Change int32
@@ -458,11 +562,11 @@ func (x ChangeMember_Change) String() string {
 }
 
 func (ChangeMember_Change) Descriptor() protoreflect.EnumDescriptor {
-	return file_lockstep_v1_client_proto_enumTypes[6].Descriptor()
+	return file_lockstep_v1_client_proto_enumTypes[8].Descriptor()
 }
 
 func (ChangeMember_Change) Type() protoreflect.EnumType {
-	return &file_lockstep_v1_client_proto_enumTypes[6]
+	return &file_lockstep_v1_client_proto_enumTypes[8]
 }
 
 func (x ChangeMember_Change) Number() protoreflect.EnumNumber {
@@ -471,7 +575,7 @@ func (x ChangeMember_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMember_Change.Descriptor instead.
 func (ChangeMember_Change) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100, 0}
 }
 
 // Hello opens a stream. A node that cannot serve the stream responds with a Welcome that contains a
@@ -6310,7 +6414,9 @@ type ReadInfo struct {
 	// With a stale read: the maximum age of the state, or -1 if it is unknown.
 	AgeNs int64 `protobuf:"varint,4,opt,name=age_ns,json=ageNs,proto3" json:"age_ns,omitempty"`
 	// Translates log times to times of day, the earliest first.
-	Clocks        []*ClockMark `protobuf:"bytes,5,rep,name=clocks,proto3" json:"clocks,omitempty"`
+	Clocks []*ClockMark `protobuf:"bytes,5,rep,name=clocks,proto3" json:"clocks,omitempty"`
+	// Log time of the read.
+	NowNs         uint64 `protobuf:"varint,6,opt,name=now_ns,json=nowNs,proto3" json:"now_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6380,6 +6486,13 @@ func (x *ReadInfo) GetClocks() []*ClockMark {
 	return nil
 }
 
+func (x *ReadInfo) GetNowNs() uint64 {
+	if x != nil {
+		return x.NowNs
+	}
+	return 0
+}
+
 // ClockMark maps a log time to the leader's wall clock. Both have advanced at the same rate since then.
 type ClockMark struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -6441,8 +6554,10 @@ type ListLocks struct {
 	Consistency *Consistency `protobuf:"bytes,2,opt,name=consistency,proto3" json:"consistency,omitempty"`
 	// Maximum number of locks. 0 means 1,000.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Continue after this path.
-	After         string `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`
+	// Continue after this path. Only in the order of paths.
+	After string `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`
+	// If set, the node selects, sorts and counts the locks.
+	Search        *LockSearch `protobuf:"bytes,5,opt,name=search,proto3" json:"search,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6505,19 +6620,119 @@ func (x *ListLocks) GetAfter() string {
 	return ""
 }
 
+func (x *ListLocks) GetSearch() *LockSearch {
+	if x != nil {
+		return x.Search
+	}
+	return nil
+}
+
+// LockSearch selects the locks that meet all of its conditions. Texts match in any place, and ignore case.
+type LockSearch struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A part of the path.
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// A part of the label or principal of a holder or waiter.
+	Client string `protobuf:"bytes,2,opt,name=client,proto3" json:"client,omitempty"`
+	// A part of the host name or address of a holder or waiter.
+	Host string `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`
+	// If not 0: a session or lease that holds the lock or waits for it.
+	Session uint64           `protobuf:"varint,4,opt,name=session,proto3" json:"session,omitempty"`
+	Order   LockSearch_Order `protobuf:"varint,5,opt,name=order,proto3,enum=lockstep.v1.LockSearch_Order" json:"order,omitempty"`
+	// How many of the first matches to leave out. At most 10,000.
+	Skip          uint32 `protobuf:"varint,6,opt,name=skip,proto3" json:"skip,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LockSearch) Reset() {
+	*x = LockSearch{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LockSearch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LockSearch) ProtoMessage() {}
+
+func (x *LockSearch) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LockSearch.ProtoReflect.Descriptor instead.
+func (*LockSearch) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
+}
+
+func (x *LockSearch) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *LockSearch) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *LockSearch) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *LockSearch) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *LockSearch) GetOrder() LockSearch_Order {
+	if x != nil {
+		return x.Order
+	}
+	return LockSearch_ORDER_UNSPECIFIED
+}
+
+func (x *LockSearch) GetSkip() uint32 {
+	if x != nil {
+		return x.Skip
+	}
+	return 0
+}
+
 type LockList struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Locks []*Lock                `protobuf:"bytes,1,rep,name=locks,proto3" json:"locks,omitempty"`
 	Info  *ReadInfo              `protobuf:"bytes,2,opt,name=info,proto3" json:"info,omitempty"`
 	// There are more locks. Continue after the last path.
-	More          bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
+	More bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
+	// Only with a search: the number of all matches, and the sessions of the listed holders.
+	Total         uint64         `protobuf:"varint,4,opt,name=total,proto3" json:"total,omitempty"`
+	Sessions      []*SessionInfo `protobuf:"bytes,5,rep,name=sessions,proto3" json:"sessions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LockList) Reset() {
 	*x = LockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6529,7 +6744,7 @@ func (x *LockList) String() string {
 func (*LockList) ProtoMessage() {}
 
 func (x *LockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6542,7 +6757,7 @@ func (x *LockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockList.ProtoReflect.Descriptor instead.
 func (*LockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *LockList) GetLocks() []*Lock {
@@ -6566,6 +6781,20 @@ func (x *LockList) GetMore() bool {
 	return false
 }
 
+func (x *LockList) GetTotal() uint64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *LockList) GetSessions() []*SessionInfo {
+	if x != nil {
+		return x.Sessions
+	}
+	return nil
+}
+
 type ListSessions struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Consistency *Consistency           `protobuf:"bytes,1,opt,name=consistency,proto3" json:"consistency,omitempty"`
@@ -6574,13 +6803,15 @@ type ListSessions struct {
 	// If not empty: only the sessions and leases with these numbers, at most 1,000 in ascending order.
 	Only          []uint64 `protobuf:"varint,4,rep,packed,name=only,proto3" json:"only,omitempty"`
 	WithoutLeases bool     `protobuf:"varint,5,opt,name=without_leases,json=withoutLeases,proto3" json:"without_leases,omitempty"`
+	// If set, the node selects, sorts and counts the sessions.
+	Search        *SessionSearch `protobuf:"bytes,6,opt,name=search,proto3" json:"search,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListSessions) Reset() {
 	*x = ListSessions{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6592,7 +6823,7 @@ func (x *ListSessions) String() string {
 func (*ListSessions) ProtoMessage() {}
 
 func (x *ListSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6605,7 +6836,7 @@ func (x *ListSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessions.ProtoReflect.Descriptor instead.
 func (*ListSessions) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListSessions) GetConsistency() *Consistency {
@@ -6643,18 +6874,105 @@ func (x *ListSessions) GetWithoutLeases() bool {
 	return false
 }
 
+func (x *ListSessions) GetSearch() *SessionSearch {
+	if x != nil {
+		return x.Search
+	}
+	return nil
+}
+
+// SessionSearch selects sessions and leases as LockSearch selects locks.
+type SessionSearch struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Client string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	Host   string                 `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	// Only those that are about to end: see SessionInfo.ending.
+	Ending        bool                `protobuf:"varint,3,opt,name=ending,proto3" json:"ending,omitempty"`
+	Order         SessionSearch_Order `protobuf:"varint,4,opt,name=order,proto3,enum=lockstep.v1.SessionSearch_Order" json:"order,omitempty"`
+	Skip          uint32              `protobuf:"varint,5,opt,name=skip,proto3" json:"skip,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SessionSearch) Reset() {
+	*x = SessionSearch{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SessionSearch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SessionSearch) ProtoMessage() {}
+
+func (x *SessionSearch) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SessionSearch.ProtoReflect.Descriptor instead.
+func (*SessionSearch) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
+}
+
+func (x *SessionSearch) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *SessionSearch) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *SessionSearch) GetEnding() bool {
+	if x != nil {
+		return x.Ending
+	}
+	return false
+}
+
+func (x *SessionSearch) GetOrder() SessionSearch_Order {
+	if x != nil {
+		return x.Order
+	}
+	return SessionSearch_ORDER_UNSPECIFIED
+}
+
+func (x *SessionSearch) GetSkip() uint32 {
+	if x != nil {
+		return x.Skip
+	}
+	return 0
+}
+
 type SessionList struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Sessions      []*SessionInfo         `protobuf:"bytes,1,rep,name=sessions,proto3" json:"sessions,omitempty"`
-	Info          *ReadInfo              `protobuf:"bytes,2,opt,name=info,proto3" json:"info,omitempty"`
-	More          bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Sessions []*SessionInfo         `protobuf:"bytes,1,rep,name=sessions,proto3" json:"sessions,omitempty"`
+	Info     *ReadInfo              `protobuf:"bytes,2,opt,name=info,proto3" json:"info,omitempty"`
+	More     bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
+	// Only with a search: the number of all matches.
+	Total         uint64 `protobuf:"varint,4,opt,name=total,proto3" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SessionList) Reset() {
 	*x = SessionList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6666,7 +6984,7 @@ func (x *SessionList) String() string {
 func (*SessionList) ProtoMessage() {}
 
 func (x *SessionList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6679,7 +6997,7 @@ func (x *SessionList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionList.ProtoReflect.Descriptor instead.
 func (*SessionList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SessionList) GetSessions() []*SessionInfo {
@@ -6703,6 +7021,13 @@ func (x *SessionList) GetMore() bool {
 	return false
 }
 
+func (x *SessionList) GetTotal() uint64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
 type ListWaiters struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Prefix      string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
@@ -6717,7 +7042,7 @@ type ListWaiters struct {
 
 func (x *ListWaiters) Reset() {
 	*x = ListWaiters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6729,7 +7054,7 @@ func (x *ListWaiters) String() string {
 func (*ListWaiters) ProtoMessage() {}
 
 func (x *ListWaiters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6742,7 +7067,7 @@ func (x *ListWaiters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaiters.ProtoReflect.Descriptor instead.
 func (*ListWaiters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ListWaiters) GetPrefix() string {
@@ -6791,7 +7116,7 @@ type WaiterList struct {
 
 func (x *WaiterList) Reset() {
 	*x = WaiterList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6803,7 +7128,7 @@ func (x *WaiterList) String() string {
 func (*WaiterList) ProtoMessage() {}
 
 func (x *WaiterList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6816,7 +7141,7 @@ func (x *WaiterList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaiterList.ProtoReflect.Descriptor instead.
 func (*WaiterList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *WaiterList) GetWaiters() []*Waiter {
@@ -6859,7 +7184,7 @@ type SetRules struct {
 
 func (x *SetRules) Reset() {
 	*x = SetRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6871,7 +7196,7 @@ func (x *SetRules) String() string {
 func (*SetRules) ProtoMessage() {}
 
 func (x *SetRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6884,7 +7209,7 @@ func (x *SetRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRules.ProtoReflect.Descriptor instead.
 func (*SetRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SetRules) GetHeader() *RequestHeader {
@@ -6955,7 +7280,7 @@ type ListRules struct {
 
 func (x *ListRules) Reset() {
 	*x = ListRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6967,7 +7292,7 @@ func (x *ListRules) String() string {
 func (*ListRules) ProtoMessage() {}
 
 func (x *ListRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6980,7 +7305,7 @@ func (x *ListRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRules.ProtoReflect.Descriptor instead.
 func (*ListRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ListRules) GetPath() string {
@@ -7007,7 +7332,7 @@ type RuleList struct {
 
 func (x *RuleList) Reset() {
 	*x = RuleList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7019,7 +7344,7 @@ func (x *RuleList) String() string {
 func (*RuleList) ProtoMessage() {}
 
 func (x *RuleList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7032,7 +7357,7 @@ func (x *RuleList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleList.ProtoReflect.Descriptor instead.
 func (*RuleList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *RuleList) GetRules() []*Rules {
@@ -7059,7 +7384,7 @@ type ListDeadlocks struct {
 
 func (x *ListDeadlocks) Reset() {
 	*x = ListDeadlocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7071,7 +7396,7 @@ func (x *ListDeadlocks) String() string {
 func (*ListDeadlocks) ProtoMessage() {}
 
 func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7084,7 +7409,7 @@ func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocks.ProtoReflect.Descriptor instead.
 func (*ListDeadlocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ListDeadlocks) GetConsistency() *Consistency {
@@ -7104,7 +7429,7 @@ type DeadlockList struct {
 
 func (x *DeadlockList) Reset() {
 	*x = DeadlockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7116,7 +7441,7 @@ func (x *DeadlockList) String() string {
 func (*DeadlockList) ProtoMessage() {}
 
 func (x *DeadlockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7129,7 +7454,7 @@ func (x *DeadlockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadlockList.ProtoReflect.Descriptor instead.
 func (*DeadlockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DeadlockList) GetDeadlocks() []*Deadlock {
@@ -7146,20 +7471,355 @@ func (x *DeadlockList) GetInfo() *ReadInfo {
 	return nil
 }
 
+// GetWaitGraph asks who waits for whom. The response is WaitGraph.
+type GetWaitGraph struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only the trees that have a lock at this path or below it.
+	Prefix      string       `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	Consistency *Consistency `protobuf:"bytes,2,opt,name=consistency,proto3" json:"consistency,omitempty"`
+	// Maximum number of trees, or 0 for the node's default.
+	Limit         uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetWaitGraph) Reset() {
+	*x = GetWaitGraph{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetWaitGraph) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetWaitGraph) ProtoMessage() {}
+
+func (x *GetWaitGraph) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetWaitGraph.ProtoReflect.Descriptor instead.
+func (*GetWaitGraph) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
+}
+
+func (x *GetWaitGraph) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
+}
+
+func (x *GetWaitGraph) GetConsistency() *Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return nil
+}
+
+func (x *GetWaitGraph) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+// WaitGraph has a tree for each first blocker: a lock that others want, and whose holder waits for nothing. A deadlock has no first
+// blocker, so one of its locks is the root.
+type WaitGraph struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Deadlocks come first. The order is otherwise that of the sum of all waiting times in a tree, highest first.
+	Roots []*BlockingLock `protobuf:"bytes,1,rep,name=roots,proto3" json:"roots,omitempty"`
+	// The numbers of all trees and of their waiting requests, listed or not.
+	TotalRoots   uint32 `protobuf:"varint,2,opt,name=total_roots,json=totalRoots,proto3" json:"total_roots,omitempty"`
+	TotalWaiters uint32 `protobuf:"varint,3,opt,name=total_waiters,json=totalWaiters,proto3" json:"total_waiters,omitempty"`
+	// The sessions that the trees mention.
+	Sessions      []*SessionInfo `protobuf:"bytes,4,rep,name=sessions,proto3" json:"sessions,omitempty"`
+	Info          *ReadInfo      `protobuf:"bytes,5,opt,name=info,proto3" json:"info,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitGraph) Reset() {
+	*x = WaitGraph{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitGraph) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitGraph) ProtoMessage() {}
+
+func (x *WaitGraph) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitGraph.ProtoReflect.Descriptor instead.
+func (*WaitGraph) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
+}
+
+func (x *WaitGraph) GetRoots() []*BlockingLock {
+	if x != nil {
+		return x.Roots
+	}
+	return nil
+}
+
+func (x *WaitGraph) GetTotalRoots() uint32 {
+	if x != nil {
+		return x.TotalRoots
+	}
+	return 0
+}
+
+func (x *WaitGraph) GetTotalWaiters() uint32 {
+	if x != nil {
+		return x.TotalWaiters
+	}
+	return 0
+}
+
+func (x *WaitGraph) GetSessions() []*SessionInfo {
+	if x != nil {
+		return x.Sessions
+	}
+	return nil
+}
+
+func (x *WaitGraph) GetInfo() *ReadInfo {
+	if x != nil {
+		return x.Info
+	}
+	return nil
+}
+
+// BlockingLock is a lock with the requests that it holds up.
+type BlockingLock struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty if the principal may not read the lock.
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// The first few grants that are in the way, oldest first. Below a request, they belong to its owner, or to an owner in which its
+	// session is nested.
+	Holders []*Grant `protobuf:"bytes,2,rep,name=holders,proto3" json:"holders,omitempty"`
+	// The number of further grants.
+	MoreHolders uint32 `protobuf:"varint,3,opt,name=more_holders,json=moreHolders,proto3" json:"more_holders,omitempty"`
+	// Set if a lock delay is in the way.
+	LockDelay *LockDelay `protobuf:"bytes,4,opt,name=lock_delay,json=lockDelay,proto3" json:"lock_delay,omitempty"`
+	// The first few requests that it holds up. Those that hold up most come first, then the oldest.
+	Requests []*BlockedRequest `protobuf:"bytes,5,rep,name=requests,proto3" json:"requests,omitempty"`
+	// The number of further requests.
+	MoreRequests uint32 `protobuf:"varint,6,opt,name=more_requests,json=moreRequests,proto3" json:"more_requests,omitempty"`
+	// The number of requests below it at any depth, listed or not, and the log time at which the oldest one was queued.
+	Waiters        uint32 `protobuf:"varint,7,opt,name=waiters,proto3" json:"waiters,omitempty"`
+	WaitingSinceNs uint64 `protobuf:"varint,8,opt,name=waiting_since_ns,json=waitingSinceNs,proto3" json:"waiting_since_ns,omitempty"`
+	// As in Lock.
+	Attempts *Attempts `protobuf:"bytes,9,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	// The lock is part of a cycle of waits.
+	Deadlock bool `protobuf:"varint,10,opt,name=deadlock,proto3" json:"deadlock,omitempty"`
+	// The lock appears earlier in this tree, and its requests are listed only there.
+	Repeated      bool `protobuf:"varint,11,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BlockingLock) Reset() {
+	*x = BlockingLock{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlockingLock) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlockingLock) ProtoMessage() {}
+
+func (x *BlockingLock) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlockingLock.ProtoReflect.Descriptor instead.
+func (*BlockingLock) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
+}
+
+func (x *BlockingLock) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *BlockingLock) GetHolders() []*Grant {
+	if x != nil {
+		return x.Holders
+	}
+	return nil
+}
+
+func (x *BlockingLock) GetMoreHolders() uint32 {
+	if x != nil {
+		return x.MoreHolders
+	}
+	return 0
+}
+
+func (x *BlockingLock) GetLockDelay() *LockDelay {
+	if x != nil {
+		return x.LockDelay
+	}
+	return nil
+}
+
+func (x *BlockingLock) GetRequests() []*BlockedRequest {
+	if x != nil {
+		return x.Requests
+	}
+	return nil
+}
+
+func (x *BlockingLock) GetMoreRequests() uint32 {
+	if x != nil {
+		return x.MoreRequests
+	}
+	return 0
+}
+
+func (x *BlockingLock) GetWaiters() uint32 {
+	if x != nil {
+		return x.Waiters
+	}
+	return 0
+}
+
+func (x *BlockingLock) GetWaitingSinceNs() uint64 {
+	if x != nil {
+		return x.WaitingSinceNs
+	}
+	return 0
+}
+
+func (x *BlockingLock) GetAttempts() *Attempts {
+	if x != nil {
+		return x.Attempts
+	}
+	return nil
+}
+
+func (x *BlockingLock) GetDeadlock() bool {
+	if x != nil {
+		return x.Deadlock
+	}
+	return false
+}
+
+func (x *BlockingLock) GetRepeated() bool {
+	if x != nil {
+		return x.Repeated
+	}
+	return false
+}
+
+// BlockedRequest is a waiting request, with the locks that stay held while it waits and that others want.
+type BlockedRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Waiter        *Waiter                `protobuf:"bytes,1,opt,name=waiter,proto3" json:"waiter,omitempty"`
+	Holds         []*BlockingLock        `protobuf:"bytes,2,rep,name=holds,proto3" json:"holds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BlockedRequest) Reset() {
+	*x = BlockedRequest{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlockedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlockedRequest) ProtoMessage() {}
+
+func (x *BlockedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlockedRequest.ProtoReflect.Descriptor instead.
+func (*BlockedRequest) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
+}
+
+func (x *BlockedRequest) GetWaiter() *Waiter {
+	if x != nil {
+		return x.Waiter
+	}
+	return nil
+}
+
+func (x *BlockedRequest) GetHolds() []*BlockingLock {
+	if x != nil {
+		return x.Holds
+	}
+	return nil
+}
+
 // Explain returns why requests for a lock are waiting.
 type Explain struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Path        string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	Consistency *Consistency           `protobuf:"bytes,2,opt,name=consistency,proto3" json:"consistency,omitempty"`
 	// Maximum number of waiters, or 0 for the node's default.
-	Limit         uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Also return a Description.
+	Describe      bool `protobuf:"varint,4,opt,name=describe,proto3" json:"describe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Explain) Reset() {
 	*x = Explain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7171,7 +7831,7 @@ func (x *Explain) String() string {
 func (*Explain) ProtoMessage() {}
 
 func (x *Explain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7184,7 +7844,7 @@ func (x *Explain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explain.ProtoReflect.Descriptor instead.
 func (*Explain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Explain) GetPath() string {
@@ -7208,6 +7868,13 @@ func (x *Explain) GetLimit() uint32 {
 	return 0
 }
 
+func (x *Explain) GetDescribe() bool {
+	if x != nil {
+		return x.Describe
+	}
+	return false
+}
+
 type Explanation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The lock as in ListLocks. Its state is free if it is not in use.
@@ -7218,13 +7885,14 @@ type Explanation struct {
 	// The sessions that the explanation mentions.
 	Sessions      []*SessionInfo `protobuf:"bytes,4,rep,name=sessions,proto3" json:"sessions,omitempty"`
 	Info          *ReadInfo      `protobuf:"bytes,5,opt,name=info,proto3" json:"info,omitempty"`
+	Description   *Description   `protobuf:"bytes,6,opt,name=description,proto3" json:"description,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7236,7 +7904,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7249,7 +7917,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Explanation) GetLock() *Lock {
@@ -7287,6 +7955,148 @@ func (x *Explanation) GetInfo() *ReadInfo {
 	return nil
 }
 
+func (x *Explanation) GetDescription() *Description {
+	if x != nil {
+		return x.Description
+	}
+	return nil
+}
+
+// Description is an explanation in English sentences. Their wording may change. They contain what other clients have written, so
+// escape them for the terminal or page that shows them.
+type Description struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For example "/deploy is held by ci-7 for 4m; 3 wait, the first for 2m."
+	Summary string `protobuf:"bytes,1,opt,name=summary,proto3" json:"summary,omitempty"`
+	// The order in which requests are served.
+	Order string `protobuf:"bytes,2,opt,name=order,proto3" json:"order,omitempty"`
+	// The first holders of the lock, and of the locks above and below that keep others from taking it exclusively.
+	Holders []*Description_Holder `protobuf:"bytes,3,rep,name=holders,proto3" json:"holders,omitempty"`
+	// One for each of Explanation.waiters.
+	Requests      []*Description_Request `protobuf:"bytes,4,rep,name=requests,proto3" json:"requests,omitempty"`
+	Advice        []*Advice              `protobuf:"bytes,5,rep,name=advice,proto3" json:"advice,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Description) Reset() {
+	*x = Description{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Description) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Description) ProtoMessage() {}
+
+func (x *Description) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Description.ProtoReflect.Descriptor instead.
+func (*Description) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
+}
+
+func (x *Description) GetSummary() string {
+	if x != nil {
+		return x.Summary
+	}
+	return ""
+}
+
+func (x *Description) GetOrder() string {
+	if x != nil {
+		return x.Order
+	}
+	return ""
+}
+
+func (x *Description) GetHolders() []*Description_Holder {
+	if x != nil {
+		return x.Holders
+	}
+	return nil
+}
+
+func (x *Description) GetRequests() []*Description_Request {
+	if x != nil {
+		return x.Requests
+	}
+	return nil
+}
+
+func (x *Description) GetAdvice() []*Advice {
+	if x != nil {
+		return x.Advice
+	}
+	return nil
+}
+
+// Advice is a command for a shell, and its effect.
+type Advice struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Command       string                 `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"`
+	Does          string                 `protobuf:"bytes,2,opt,name=does,proto3" json:"does,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Advice) Reset() {
+	*x = Advice{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Advice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Advice) ProtoMessage() {}
+
+func (x *Advice) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Advice.ProtoReflect.Descriptor instead.
+func (*Advice) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
+}
+
+func (x *Advice) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
+func (x *Advice) GetDoes() string {
+	if x != nil {
+		return x.Does
+	}
+	return ""
+}
+
 type ExplainedWaiter struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Waiter   *Waiter                `protobuf:"bytes,1,opt,name=waiter,proto3" json:"waiter,omitempty"`
@@ -7301,7 +8111,7 @@ type ExplainedWaiter struct {
 
 func (x *ExplainedWaiter) Reset() {
 	*x = ExplainedWaiter{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7313,7 +8123,7 @@ func (x *ExplainedWaiter) String() string {
 func (*ExplainedWaiter) ProtoMessage() {}
 
 func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7326,7 +8136,7 @@ func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedWaiter.ProtoReflect.Descriptor instead.
 func (*ExplainedWaiter) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ExplainedWaiter) GetWaiter() *Waiter {
@@ -7380,7 +8190,7 @@ type InTheWay struct {
 
 func (x *InTheWay) Reset() {
 	*x = InTheWay{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7392,7 +8202,7 @@ func (x *InTheWay) String() string {
 func (*InTheWay) ProtoMessage() {}
 
 func (x *InTheWay) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7405,7 +8215,7 @@ func (x *InTheWay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InTheWay.ProtoReflect.Descriptor instead.
 func (*InTheWay) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *InTheWay) GetPath() string {
@@ -7468,7 +8278,7 @@ type GetACL struct {
 
 func (x *GetACL) Reset() {
 	*x = GetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7480,7 +8290,7 @@ func (x *GetACL) String() string {
 func (*GetACL) ProtoMessage() {}
 
 func (x *GetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7493,7 +8303,7 @@ func (x *GetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACL.ProtoReflect.Descriptor instead.
 func (*GetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *GetACL) GetConsistency() *Consistency {
@@ -7527,7 +8337,7 @@ type ACL struct {
 
 func (x *ACL) Reset() {
 	*x = ACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7539,7 +8349,7 @@ func (x *ACL) String() string {
 func (*ACL) ProtoMessage() {}
 
 func (x *ACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7552,7 +8362,7 @@ func (x *ACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACL.ProtoReflect.Descriptor instead.
 func (*ACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ACL) GetRules() []*AccessRule {
@@ -7645,7 +8455,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7657,7 +8467,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7670,7 +8480,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Usage) GetPrincipal() string {
@@ -7774,7 +8584,7 @@ type ListLeftovers struct {
 
 func (x *ListLeftovers) Reset() {
 	*x = ListLeftovers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7786,7 +8596,7 @@ func (x *ListLeftovers) String() string {
 func (*ListLeftovers) ProtoMessage() {}
 
 func (x *ListLeftovers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7799,7 +8609,7 @@ func (x *ListLeftovers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftovers.ProtoReflect.Descriptor instead.
 func (*ListLeftovers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ListLeftovers) GetPrefix() string {
@@ -7848,7 +8658,7 @@ type LeftoverList struct {
 
 func (x *LeftoverList) Reset() {
 	*x = LeftoverList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7860,7 +8670,7 @@ func (x *LeftoverList) String() string {
 func (*LeftoverList) ProtoMessage() {}
 
 func (x *LeftoverList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7873,7 +8683,7 @@ func (x *LeftoverList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftoverList.ProtoReflect.Descriptor instead.
 func (*LeftoverList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *LeftoverList) GetLeftovers() []*Leftover {
@@ -7910,7 +8720,7 @@ type Leftover struct {
 
 func (x *Leftover) Reset() {
 	*x = Leftover{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7922,7 +8732,7 @@ func (x *Leftover) String() string {
 func (*Leftover) ProtoMessage() {}
 
 func (x *Leftover) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7935,7 +8745,7 @@ func (x *Leftover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leftover.ProtoReflect.Descriptor instead.
 func (*Leftover) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Leftover) GetPath() string {
@@ -7980,7 +8790,7 @@ type AccessRule struct {
 
 func (x *AccessRule) Reset() {
 	*x = AccessRule{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7992,7 +8802,7 @@ func (x *AccessRule) String() string {
 func (*AccessRule) ProtoMessage() {}
 
 func (x *AccessRule) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8005,7 +8815,7 @@ func (x *AccessRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRule.ProtoReflect.Descriptor instead.
 func (*AccessRule) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *AccessRule) GetPrincipal() string {
@@ -8051,7 +8861,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8063,7 +8873,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8076,7 +8886,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Quota) GetPrincipal() string {
@@ -8150,7 +8960,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8162,7 +8972,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8175,7 +8985,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *RevokedCertificate) GetPrincipal() string {
@@ -8222,7 +9032,7 @@ type Password struct {
 
 func (x *Password) Reset() {
 	*x = Password{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8234,7 +9044,7 @@ func (x *Password) String() string {
 func (*Password) ProtoMessage() {}
 
 func (x *Password) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8247,7 +9057,7 @@ func (x *Password) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Password.ProtoReflect.Descriptor instead.
 func (*Password) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Password) GetId() string {
@@ -8324,7 +9134,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8336,7 +9146,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8349,7 +9159,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *SetACL) GetHeader() *RequestHeader {
@@ -8396,7 +9206,7 @@ type ListMembers struct {
 
 func (x *ListMembers) Reset() {
 	*x = ListMembers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8408,7 +9218,7 @@ func (x *ListMembers) String() string {
 func (*ListMembers) ProtoMessage() {}
 
 func (x *ListMembers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8421,7 +9231,7 @@ func (x *ListMembers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembers.ProtoReflect.Descriptor instead.
 func (*ListMembers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
 }
 
 // ChangeMember changes the members of the cluster. The response is MemberList. Sending it twice is
@@ -8446,7 +9256,7 @@ type ChangeMember struct {
 
 func (x *ChangeMember) Reset() {
 	*x = ChangeMember{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8458,7 +9268,7 @@ func (x *ChangeMember) String() string {
 func (*ChangeMember) ProtoMessage() {}
 
 func (x *ChangeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8471,7 +9281,7 @@ func (x *ChangeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMember.ProtoReflect.Descriptor instead.
 func (*ChangeMember) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ChangeMember) GetChange() ChangeMember_Change {
@@ -8525,7 +9335,7 @@ type MemberList struct {
 
 func (x *MemberList) Reset() {
 	*x = MemberList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8537,7 +9347,7 @@ func (x *MemberList) String() string {
 func (*MemberList) ProtoMessage() {}
 
 func (x *MemberList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8550,7 +9360,7 @@ func (x *MemberList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberList.ProtoReflect.Descriptor instead.
 func (*MemberList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *MemberList) GetMembers() []*MemberInfo {
@@ -8580,7 +9390,7 @@ type MemberInfo struct {
 
 func (x *MemberInfo) Reset() {
 	*x = MemberInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8592,7 +9402,7 @@ func (x *MemberInfo) String() string {
 func (*MemberInfo) ProtoMessage() {}
 
 func (x *MemberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8605,7 +9415,7 @@ func (x *MemberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberInfo.ProtoReflect.Descriptor instead.
 func (*MemberInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *MemberInfo) GetMember() *Member {
@@ -8676,7 +9486,7 @@ type ListHistory struct {
 
 func (x *ListHistory) Reset() {
 	*x = ListHistory{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8688,7 +9498,7 @@ func (x *ListHistory) String() string {
 func (*ListHistory) ProtoMessage() {}
 
 func (x *ListHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8701,7 +9511,7 @@ func (x *ListHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistory.ProtoReflect.Descriptor instead.
 func (*ListHistory) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListHistory) GetPrefix() string {
@@ -8775,7 +9585,7 @@ type HistoryPosition struct {
 
 func (x *HistoryPosition) Reset() {
 	*x = HistoryPosition{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8787,7 +9597,7 @@ func (x *HistoryPosition) String() string {
 func (*HistoryPosition) ProtoMessage() {}
 
 func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8800,7 +9610,7 @@ func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPosition.ProtoReflect.Descriptor instead.
 func (*HistoryPosition) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *HistoryPosition) GetEpoch() uint64 {
@@ -8847,7 +9657,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8859,7 +9669,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8872,7 +9682,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *History) GetRecords() [][]byte {
@@ -8914,7 +9724,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8926,7 +9736,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8939,7 +9749,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *HistorySource) GetNode() string {
@@ -8979,7 +9789,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8991,7 +9801,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9004,7 +9814,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *HistoryGap) GetAfter() *HistoryPosition {
@@ -9056,6 +9866,123 @@ func (x *HistoryGap) GetSinceNs() int64 {
 	return 0
 }
 
+// GetCluster asks a node for the state of all nodes. It needs no quorum, and waits only briefly for a node that is silent. The
+// response is Cluster.
+type GetCluster struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetCluster) Reset() {
+	*x = GetCluster{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetCluster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetCluster) ProtoMessage() {}
+
+func (x *GetCluster) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetCluster.ProtoReflect.Descriptor instead.
+func (*GetCluster) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+}
+
+type Cluster struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The responding node.
+	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	// The node that serves with a quorum, or empty.
+	Leader string          `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
+	Nodes  []*Cluster_Node `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// The critical ones come first.
+	Findings      []*Cluster_Finding `protobuf:"bytes,5,rep,name=findings,proto3" json:"findings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cluster) Reset() {
+	*x = Cluster{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cluster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cluster) ProtoMessage() {}
+
+func (x *Cluster) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
+func (*Cluster) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+}
+
+func (x *Cluster) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Cluster) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *Cluster) GetLeader() string {
+	if x != nil {
+		return x.Leader
+	}
+	return ""
+}
+
+func (x *Cluster) GetNodes() []*Cluster_Node {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *Cluster) GetFindings() []*Cluster_Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
 // GetStatus asks a node for its own status and for what it knows about the cluster.
 type GetStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9065,7 +9992,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9077,7 +10004,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9090,7 +10017,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
 }
 
 type Status struct {
@@ -9153,6 +10080,8 @@ type Status struct {
 	Leases uint64 `protobuf:"varint,112,opt,name=leases,proto3" json:"leases,omitempty"`
 	// How long the node's disk takes for its current write, or took for a slow one in the last minute.
 	SlowWriteNs int64 `protobuf:"varint,113,opt,name=slow_write_ns,json=slowWriteNs,proto3" json:"slow_write_ns,omitempty"`
+	// How many entries the node knows to be committed, and has not applied yet.
+	Lag uint64 `protobuf:"varint,114,opt,name=lag,proto3" json:"lag,omitempty"`
 	// Empty unless the node sees a split brain.
 	SplitBrain    []*SplitBrain `protobuf:"bytes,120,rep,name=split_brain,json=splitBrain,proto3" json:"split_brain,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -9161,7 +10090,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9173,7 +10102,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9186,7 +10115,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Status) GetNode() string {
@@ -9448,6 +10377,13 @@ func (x *Status) GetSlowWriteNs() int64 {
 	return 0
 }
 
+func (x *Status) GetLag() uint64 {
+	if x != nil {
+		return x.Lag
+	}
+	return 0
+}
+
 func (x *Status) GetSplitBrain() []*SplitBrain {
 	if x != nil {
 		return x.SplitBrain
@@ -9469,7 +10405,7 @@ type SplitBrain struct {
 
 func (x *SplitBrain) Reset() {
 	*x = SplitBrain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9481,7 +10417,7 @@ func (x *SplitBrain) String() string {
 func (*SplitBrain) ProtoMessage() {}
 
 func (x *SplitBrain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9494,7 +10430,7 @@ func (x *SplitBrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitBrain.ProtoReflect.Descriptor instead.
 func (*SplitBrain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SplitBrain) GetKind() string {
@@ -9530,7 +10466,7 @@ type Distance struct {
 
 func (x *Distance) Reset() {
 	*x = Distance{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9542,7 +10478,7 @@ func (x *Distance) String() string {
 func (*Distance) ProtoMessage() {}
 
 func (x *Distance) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9555,7 +10491,7 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distance.ProtoReflect.Descriptor instead.
 func (*Distance) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Distance) GetNode() string {
@@ -9591,7 +10527,7 @@ type Certificates struct {
 
 func (x *Certificates) Reset() {
 	*x = Certificates{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9603,7 +10539,7 @@ func (x *Certificates) String() string {
 func (*Certificates) ProtoMessage() {}
 
 func (x *Certificates) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9616,7 +10552,7 @@ func (x *Certificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificates.ProtoReflect.Descriptor instead.
 func (*Certificates) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Certificates) GetNotAfterS() int64 {
@@ -9671,7 +10607,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9683,7 +10619,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9696,7 +10632,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Authority) GetId() string {
@@ -9747,7 +10683,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9759,7 +10695,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9772,7 +10708,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ScheduledBackups) GetDirectory() string {
@@ -9834,7 +10770,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9846,7 +10782,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9859,7 +10795,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 type BackupFrame struct {
@@ -9876,7 +10812,7 @@ type BackupFrame struct {
 
 func (x *BackupFrame) Reset() {
 	*x = BackupFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9888,7 +10824,7 @@ func (x *BackupFrame) String() string {
 func (*BackupFrame) ProtoMessage() {}
 
 func (x *BackupFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9901,7 +10837,7 @@ func (x *BackupFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupFrame.ProtoReflect.Descriptor instead.
 func (*BackupFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *BackupFrame) GetBody() isBackupFrame_Body {
@@ -9973,7 +10909,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9985,7 +10921,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9998,7 +10934,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *FollowRequest) GetSession() uint64 {
@@ -10029,7 +10965,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10041,7 +10977,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10054,7 +10990,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *FollowResponse) GetBody() isFollowResponse_Body {
@@ -10123,7 +11059,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10135,7 +11071,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10148,7 +11084,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -10167,7 +11103,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10179,7 +11115,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10192,7 +11128,7 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
@@ -10211,7 +11147,7 @@ type TakeOverSessionResponse struct {
 
 func (x *TakeOverSessionResponse) Reset() {
 	*x = TakeOverSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10223,7 +11159,7 @@ func (x *TakeOverSessionResponse) String() string {
 func (*TakeOverSessionResponse) ProtoMessage() {}
 
 func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10236,7 +11172,7 @@ func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOverSessionResponse.ProtoReflect.Descriptor instead.
 func (*TakeOverSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *TakeOverSessionResponse) GetSessionTakenOver() *SessionTakenOver {
@@ -10255,7 +11191,7 @@ type LeaveSessionResponse struct {
 
 func (x *LeaveSessionResponse) Reset() {
 	*x = LeaveSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10267,7 +11203,7 @@ func (x *LeaveSessionResponse) String() string {
 func (*LeaveSessionResponse) ProtoMessage() {}
 
 func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10280,7 +11216,7 @@ func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveSessionResponse.ProtoReflect.Descriptor instead.
 func (*LeaveSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *LeaveSessionResponse) GetDone() *Done {
@@ -10299,7 +11235,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10311,7 +11247,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10324,7 +11260,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -10343,7 +11279,7 @@ type SendHeartbeatsResponse struct {
 
 func (x *SendHeartbeatsResponse) Reset() {
 	*x = SendHeartbeatsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10355,7 +11291,7 @@ func (x *SendHeartbeatsResponse) String() string {
 func (*SendHeartbeatsResponse) ProtoMessage() {}
 
 func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10368,7 +11304,7 @@ func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
 func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
@@ -10387,7 +11323,7 @@ type ShortenTTLResponse struct {
 
 func (x *ShortenTTLResponse) Reset() {
 	*x = ShortenTTLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10399,7 +11335,7 @@ func (x *ShortenTTLResponse) String() string {
 func (*ShortenTTLResponse) ProtoMessage() {}
 
 func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10412,7 +11348,7 @@ func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShortenTTLResponse.ProtoReflect.Descriptor instead.
 func (*ShortenTTLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ShortenTTLResponse) GetDone() *Done {
@@ -10431,7 +11367,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10443,7 +11379,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10456,7 +11392,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -10475,7 +11411,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10487,7 +11423,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10500,7 +11436,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -10523,7 +11459,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10535,7 +11471,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10548,7 +11484,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -10605,7 +11541,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10617,7 +11553,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10630,7 +11566,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -10683,7 +11619,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10695,7 +11631,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10708,7 +11644,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ExtendResponse) GetGranted() *Granted {
@@ -10727,7 +11663,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10739,7 +11675,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10752,7 +11688,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -10771,7 +11707,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10783,7 +11719,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10796,7 +11732,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -10815,7 +11751,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10827,7 +11763,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10840,7 +11776,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -10859,7 +11795,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10871,7 +11807,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10884,7 +11820,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -10903,7 +11839,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10915,7 +11851,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10928,7 +11864,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -10947,7 +11883,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10959,7 +11895,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10972,7 +11908,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -10991,7 +11927,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11003,7 +11939,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11016,7 +11952,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -11035,7 +11971,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11047,7 +11983,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11060,7 +11996,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -11079,7 +12015,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11091,7 +12027,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11104,7 +12040,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -11123,7 +12059,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11135,7 +12071,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11148,7 +12084,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -11167,7 +12103,7 @@ type ListLeftoversResponse struct {
 
 func (x *ListLeftoversResponse) Reset() {
 	*x = ListLeftoversResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11179,7 +12115,7 @@ func (x *ListLeftoversResponse) String() string {
 func (*ListLeftoversResponse) ProtoMessage() {}
 
 func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11192,7 +12128,7 @@ func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftoversResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftoversResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ListLeftoversResponse) GetLeftoverList() *LeftoverList {
@@ -11211,7 +12147,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11223,7 +12159,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11236,7 +12172,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -11255,7 +12191,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11267,7 +12203,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11280,7 +12216,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -11299,7 +12235,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11311,7 +12247,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11324,7 +12260,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -11343,7 +12279,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11355,7 +12291,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11368,7 +12304,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -11387,7 +12323,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11399,7 +12335,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11412,7 +12348,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -11431,7 +12367,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11443,7 +12379,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11456,7 +12392,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -11475,7 +12411,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11487,7 +12423,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11500,7 +12436,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -11519,7 +12455,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11531,7 +12467,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11544,7 +12480,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -11564,7 +12500,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11576,7 +12512,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11604,6 +12540,281 @@ func (x *OpenSession_Outer) GetOwner() uint64 {
 		return x.Owner
 	}
 	return 0
+}
+
+type Description_Holder struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// With its path, which may be above or below the lock.
+	Grant *Grant `protobuf:"bytes,1,opt,name=grant,proto3" json:"grant,omitempty"`
+	// Who holds it, and for how long.
+	Says string `protobuf:"bytes,2,opt,name=says,proto3" json:"says,omitempty"`
+	// Whether the holder is alive, and when the lock is freed if nobody acts.
+	Outlook string `protobuf:"bytes,3,opt,name=outlook,proto3" json:"outlook,omitempty"`
+	// What happens to the holder after a Revoke without and with `now`. Empty if that request would be of no use.
+	IfAsked string `protobuf:"bytes,4,opt,name=if_asked,json=ifAsked,proto3" json:"if_asked,omitempty"`
+	IfTaken string `protobuf:"bytes,5,opt,name=if_taken,json=ifTaken,proto3" json:"if_taken,omitempty"`
+	// The principal of the request may revoke the grant.
+	MayRevoke     bool `protobuf:"varint,6,opt,name=may_revoke,json=mayRevoke,proto3" json:"may_revoke,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Description_Holder) Reset() {
+	*x = Description_Holder{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Description_Holder) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Description_Holder) ProtoMessage() {}
+
+func (x *Description_Holder) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Description_Holder.ProtoReflect.Descriptor instead.
+func (*Description_Holder) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84, 0}
+}
+
+func (x *Description_Holder) GetGrant() *Grant {
+	if x != nil {
+		return x.Grant
+	}
+	return nil
+}
+
+func (x *Description_Holder) GetSays() string {
+	if x != nil {
+		return x.Says
+	}
+	return ""
+}
+
+func (x *Description_Holder) GetOutlook() string {
+	if x != nil {
+		return x.Outlook
+	}
+	return ""
+}
+
+func (x *Description_Holder) GetIfAsked() string {
+	if x != nil {
+		return x.IfAsked
+	}
+	return ""
+}
+
+func (x *Description_Holder) GetIfTaken() string {
+	if x != nil {
+		return x.IfTaken
+	}
+	return ""
+}
+
+func (x *Description_Holder) GetMayRevoke() bool {
+	if x != nil {
+		return x.MayRevoke
+	}
+	return false
+}
+
+type Description_Request struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Waiter uint64                 `protobuf:"varint,1,opt,name=waiter,proto3" json:"waiter,omitempty"`
+	Says   string                 `protobuf:"bytes,2,opt,name=says,proto3" json:"says,omitempty"`
+	// Each reason continues the word "because".
+	Because       []string `protobuf:"bytes,3,rep,name=because,proto3" json:"because,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Description_Request) Reset() {
+	*x = Description_Request{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Description_Request) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Description_Request) ProtoMessage() {}
+
+func (x *Description_Request) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Description_Request.ProtoReflect.Descriptor instead.
+func (*Description_Request) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84, 1}
+}
+
+func (x *Description_Request) GetWaiter() uint64 {
+	if x != nil {
+		return x.Waiter
+	}
+	return 0
+}
+
+func (x *Description_Request) GetSays() string {
+	if x != nil {
+		return x.Says
+	}
+	return ""
+}
+
+func (x *Description_Request) GetBecause() []string {
+	if x != nil {
+		return x.Because
+	}
+	return nil
+}
+
+type Cluster_Node struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Member *Member                `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	// Unset if the node does not answer.
+	Status *Status `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
+	// Why the node does not answer or does not take part, or empty.
+	Problem       string `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cluster_Node) Reset() {
+	*x = Cluster_Node{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cluster_Node) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cluster_Node) ProtoMessage() {}
+
+func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cluster_Node.ProtoReflect.Descriptor instead.
+func (*Cluster_Node) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109, 0}
+}
+
+func (x *Cluster_Node) GetMember() *Member {
+	if x != nil {
+		return x.Member
+	}
+	return nil
+}
+
+func (x *Cluster_Node) GetStatus() *Status {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+func (x *Cluster_Node) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+// Finding is something that needs an operator.
+type Cluster_Finding struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Locks are unavailable or unsafe now. Otherwise this is a warning.
+	Critical bool `protobuf:"varint,1,opt,name=critical,proto3" json:"critical,omitempty"`
+	// Sentences: what is wrong, and what to do.
+	What          string `protobuf:"bytes,2,opt,name=what,proto3" json:"what,omitempty"`
+	Remedy        string `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cluster_Finding) Reset() {
+	*x = Cluster_Finding{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cluster_Finding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cluster_Finding) ProtoMessage() {}
+
+func (x *Cluster_Finding) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cluster_Finding.ProtoReflect.Descriptor instead.
+func (*Cluster_Finding) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109, 1}
+}
+
+func (x *Cluster_Finding) GetCritical() bool {
+	if x != nil {
+		return x.Critical
+	}
+	return false
+}
+
+func (x *Cluster_Finding) GetWhat() string {
+	if x != nil {
+		return x.What
+	}
+	return ""
+}
+
+func (x *Cluster_Finding) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
 }
 
 var File_lockstep_v1_client_proto protoreflect.FileDescriptor
@@ -12088,35 +13299,63 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vinterrupted\x18\x04 \x01(\bR\vinterrupted\":\n" +
 	"\vConsistency\x12\x1e\n" +
 	"\bstale_ns\x18\x01 \x01(\x03H\x00R\astaleNs\x88\x01\x01B\v\n" +
-	"\t_stale_ns\"\xbc\x01\n" +
+	"\t_stale_ns\"\xd3\x01\n" +
 	"\bReadInfo\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x121\n" +
 	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\"\n" +
 	"\flinearizable\x18\x03 \x01(\bR\flinearizable\x12\x15\n" +
 	"\x06age_ns\x18\x04 \x01(\x03R\x05ageNs\x12.\n" +
-	"\x06clocks\x18\x05 \x03(\v2\x16.lockstep.v1.ClockMarkR\x06clocks\"F\n" +
+	"\x06clocks\x18\x05 \x03(\v2\x16.lockstep.v1.ClockMarkR\x06clocks\x12\x15\n" +
+	"\x06now_ns\x18\x06 \x01(\x04R\x05nowNs\"F\n" +
 	"\tClockMark\x12\x1e\n" +
 	"\vlog_time_ns\x18\x01 \x01(\x04R\tlogTimeNs\x12\x19\n" +
-	"\bclock_ns\x18\x02 \x01(\x03R\aclockNs\"\x8b\x01\n" +
+	"\bclock_ns\x18\x02 \x01(\x03R\aclockNs\"\xbc\x01\n" +
 	"\tListLocks\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12:\n" +
 	"\vconsistency\x18\x02 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x14\n" +
-	"\x05after\x18\x04 \x01(\tR\x05after\"r\n" +
+	"\x05after\x18\x04 \x01(\tR\x05after\x12/\n" +
+	"\x06search\x18\x05 \x01(\v2\x17.lockstep.v1.LockSearchR\x06search\"\xf1\x01\n" +
+	"\n" +
+	"LockSearch\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
+	"\x06client\x18\x02 \x01(\tR\x06client\x12\x12\n" +
+	"\x04host\x18\x03 \x01(\tR\x04host\x12\x18\n" +
+	"\asession\x18\x04 \x01(\x04R\asession\x123\n" +
+	"\x05order\x18\x05 \x01(\x0e2\x1d.lockstep.v1.LockSearch.OrderR\x05order\x12\x12\n" +
+	"\x04skip\x18\x06 \x01(\rR\x04skip\"@\n" +
+	"\x05Order\x12\x15\n" +
+	"\x11ORDER_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rORDER_WAITERS\x10\x01\x12\r\n" +
+	"\tORDER_AGE\x10\x02\"\xbe\x01\n" +
 	"\bLockList\x12'\n" +
 	"\x05locks\x18\x01 \x03(\v2\x11.lockstep.v1.LockR\x05locks\x12)\n" +
 	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"\xb1\x01\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
+	"\x05total\x18\x04 \x01(\x04R\x05total\x124\n" +
+	"\bsessions\x18\x05 \x03(\v2\x18.lockstep.v1.SessionInfoR\bsessions\"\xe5\x01\n" +
 	"\fListSessions\x12:\n" +
 	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\x04R\x05after\x12\x12\n" +
 	"\x04only\x18\x04 \x03(\x04R\x04only\x12%\n" +
-	"\x0ewithout_leases\x18\x05 \x01(\bR\rwithoutLeases\"\x82\x01\n" +
+	"\x0ewithout_leases\x18\x05 \x01(\bR\rwithoutLeases\x122\n" +
+	"\x06search\x18\x06 \x01(\v2\x1a.lockstep.v1.SessionSearchR\x06search\"\xe6\x01\n" +
+	"\rSessionSearch\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
+	"\x04host\x18\x02 \x01(\tR\x04host\x12\x16\n" +
+	"\x06ending\x18\x03 \x01(\bR\x06ending\x126\n" +
+	"\x05order\x18\x04 \x01(\x0e2 .lockstep.v1.SessionSearch.OrderR\x05order\x12\x12\n" +
+	"\x04skip\x18\x05 \x01(\rR\x04skip\"E\n" +
+	"\x05Order\x12\x15\n" +
+	"\x11ORDER_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fORDER_REMAINING\x10\x01\x12\x10\n" +
+	"\fORDER_GRANTS\x10\x02\"\x98\x01\n" +
 	"\vSessionList\x124\n" +
 	"\bsessions\x18\x01 \x03(\v2\x18.lockstep.v1.SessionInfoR\bsessions\x12)\n" +
 	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"\xb9\x01\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
+	"\x05total\x18\x04 \x01(\x04R\x05total\"\xb9\x01\n" +
 	"\vListWaiters\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12:\n" +
 	"\vconsistency\x18\x02 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x14\n" +
@@ -12150,17 +13389,68 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"n\n" +
 	"\fDeadlockList\x123\n" +
 	"\tdeadlocks\x18\x01 \x03(\v2\x15.lockstep.v1.DeadlockR\tdeadlocks\x12)\n" +
-	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\"o\n" +
+	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\"x\n" +
+	"\fGetWaitGraph\x12\x16\n" +
+	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12:\n" +
+	"\vconsistency\x18\x02 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\"\xe3\x01\n" +
+	"\tWaitGraph\x12/\n" +
+	"\x05roots\x18\x01 \x03(\v2\x19.lockstep.v1.BlockingLockR\x05roots\x12\x1f\n" +
+	"\vtotal_roots\x18\x02 \x01(\rR\n" +
+	"totalRoots\x12#\n" +
+	"\rtotal_waiters\x18\x03 \x01(\rR\ftotalWaiters\x124\n" +
+	"\bsessions\x18\x04 \x03(\v2\x18.lockstep.v1.SessionInfoR\bsessions\x12)\n" +
+	"\x04info\x18\x05 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\"\xb7\x03\n" +
+	"\fBlockingLock\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12,\n" +
+	"\aholders\x18\x02 \x03(\v2\x12.lockstep.v1.GrantR\aholders\x12!\n" +
+	"\fmore_holders\x18\x03 \x01(\rR\vmoreHolders\x125\n" +
+	"\n" +
+	"lock_delay\x18\x04 \x01(\v2\x16.lockstep.v1.LockDelayR\tlockDelay\x127\n" +
+	"\brequests\x18\x05 \x03(\v2\x1b.lockstep.v1.BlockedRequestR\brequests\x12#\n" +
+	"\rmore_requests\x18\x06 \x01(\rR\fmoreRequests\x12\x18\n" +
+	"\awaiters\x18\a \x01(\rR\awaiters\x12(\n" +
+	"\x10waiting_since_ns\x18\b \x01(\x04R\x0ewaitingSinceNs\x121\n" +
+	"\battempts\x18\t \x01(\v2\x15.lockstep.v1.AttemptsR\battempts\x12\x1a\n" +
+	"\bdeadlock\x18\n" +
+	" \x01(\bR\bdeadlock\x12\x1a\n" +
+	"\brepeated\x18\v \x01(\bR\brepeated\"n\n" +
+	"\x0eBlockedRequest\x12+\n" +
+	"\x06waiter\x18\x01 \x01(\v2\x13.lockstep.v1.WaiterR\x06waiter\x12/\n" +
+	"\x05holds\x18\x02 \x03(\v2\x19.lockstep.v1.BlockingLockR\x05holds\"\x8b\x01\n" +
 	"\aExplain\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12:\n" +
 	"\vconsistency\x18\x02 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\"\xf7\x01\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x1a\n" +
+	"\bdescribe\x18\x04 \x01(\bR\bdescribe\"\xb3\x02\n" +
 	"\vExplanation\x12%\n" +
 	"\x04lock\x18\x01 \x01(\v2\x11.lockstep.v1.LockR\x04lock\x12(\n" +
 	"\x05rules\x18\x02 \x01(\v2\x12.lockstep.v1.RulesR\x05rules\x126\n" +
 	"\awaiters\x18\x03 \x03(\v2\x1c.lockstep.v1.ExplainedWaiterR\awaiters\x124\n" +
 	"\bsessions\x18\x04 \x03(\v2\x18.lockstep.v1.SessionInfoR\bsessions\x12)\n" +
-	"\x04info\x18\x05 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\"\x9f\x01\n" +
+	"\x04info\x18\x05 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12:\n" +
+	"\vdescription\x18\x06 \x01(\v2\x18.lockstep.v1.DescriptionR\vdescription\"\xec\x03\n" +
+	"\vDescription\x12\x18\n" +
+	"\asummary\x18\x01 \x01(\tR\asummary\x12\x14\n" +
+	"\x05order\x18\x02 \x01(\tR\x05order\x129\n" +
+	"\aholders\x18\x03 \x03(\v2\x1f.lockstep.v1.Description.HolderR\aholders\x12<\n" +
+	"\brequests\x18\x04 \x03(\v2 .lockstep.v1.Description.RequestR\brequests\x12+\n" +
+	"\x06advice\x18\x05 \x03(\v2\x13.lockstep.v1.AdviceR\x06advice\x1a\xb5\x01\n" +
+	"\x06Holder\x12(\n" +
+	"\x05grant\x18\x01 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12\x12\n" +
+	"\x04says\x18\x02 \x01(\tR\x04says\x12\x18\n" +
+	"\aoutlook\x18\x03 \x01(\tR\aoutlook\x12\x19\n" +
+	"\bif_asked\x18\x04 \x01(\tR\aifAsked\x12\x19\n" +
+	"\bif_taken\x18\x05 \x01(\tR\aifTaken\x12\x1d\n" +
+	"\n" +
+	"may_revoke\x18\x06 \x01(\bR\tmayRevoke\x1aO\n" +
+	"\aRequest\x12\x16\n" +
+	"\x06waiter\x18\x01 \x01(\x04R\x06waiter\x12\x12\n" +
+	"\x04says\x18\x02 \x01(\tR\x04says\x12\x18\n" +
+	"\abecause\x18\x03 \x03(\tR\abecause\"6\n" +
+	"\x06Advice\x12\x18\n" +
+	"\acommand\x18\x01 \x01(\tR\acommand\x12\x12\n" +
+	"\x04does\x18\x02 \x01(\tR\x04does\"\x9f\x01\n" +
 	"\x0fExplainedWaiter\x12+\n" +
 	"\x06waiter\x18\x01 \x01(\v2\x13.lockstep.v1.WaiterR\x06waiter\x123\n" +
 	"\n" +
@@ -12319,8 +13609,24 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x02of\x18\x04 \x01(\tR\x02of\x12\x1c\n" +
 	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x12\x12\n" +
 	"\x04lost\x18\x06 \x01(\x04R\x04lost\x12\x19\n" +
-	"\bsince_ns\x18\a \x01(\x03R\asinceNs\"\v\n" +
-	"\tGetStatus\"\x87\n" +
+	"\bsince_ns\x18\a \x01(\x03R\asinceNs\"\f\n" +
+	"\n" +
+	"GetCluster\"\x83\x03\n" +
+	"\aCluster\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x16\n" +
+	"\x06leader\x18\x03 \x01(\tR\x06leader\x12/\n" +
+	"\x05nodes\x18\x04 \x03(\v2\x19.lockstep.v1.Cluster.NodeR\x05nodes\x128\n" +
+	"\bfindings\x18\x05 \x03(\v2\x1c.lockstep.v1.Cluster.FindingR\bfindings\x1az\n" +
+	"\x04Node\x12+\n" +
+	"\x06member\x18\x01 \x01(\v2\x13.lockstep.v1.MemberR\x06member\x12+\n" +
+	"\x06status\x18\x02 \x01(\v2\x13.lockstep.v1.StatusR\x06status\x12\x18\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\x1aQ\n" +
+	"\aFinding\x12\x1a\n" +
+	"\bcritical\x18\x01 \x01(\bR\bcritical\x12\x12\n" +
+	"\x04what\x18\x02 \x01(\tR\x04what\x12\x16\n" +
+	"\x06remedy\x18\x03 \x01(\tR\x06remedy\"\v\n" +
+	"\tGetStatus\"\x99\n" +
 	"\n" +
 	"\x06Status\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
@@ -12364,7 +13670,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\flog_clock_ns\x18o \x01(\x03R\n" +
 	"logClockNs\x12\x16\n" +
 	"\x06leases\x18p \x01(\x04R\x06leases\x12\"\n" +
-	"\rslow_write_ns\x18q \x01(\x03R\vslowWriteNs\x128\n" +
+	"\rslow_write_ns\x18q \x01(\x03R\vslowWriteNs\x12\x10\n" +
+	"\x03lag\x18r \x01(\x04R\x03lag\x128\n" +
 	"\vsplit_brain\x18x \x03(\v2\x17.lockstep.v1.SplitBrainR\n" +
 	"splitBrainB\f\n" +
 	"\n" +
@@ -12540,498 +13847,539 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_client_proto_rawDescData
 }
 
-var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 143)
+var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 157)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                      // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
 	(Cancelled_Outcome)(0),          // 2: lockstep.v1.Cancelled.Outcome
 	(HeartbeatResult_State)(0),      // 3: lockstep.v1.HeartbeatResult.State
 	(WatchEnded_Reason)(0),          // 4: lockstep.v1.WatchEnded.Reason
-	(Leftover_Kind)(0),              // 5: lockstep.v1.Leftover.Kind
-	(ChangeMember_Change)(0),        // 6: lockstep.v1.ChangeMember.Change
-	(*Hello)(nil),                   // 7: lockstep.v1.Hello
-	(*Introduction)(nil),            // 8: lockstep.v1.Introduction
-	(*DiskMember)(nil),              // 9: lockstep.v1.DiskMember
-	(*DiskMemory)(nil),              // 10: lockstep.v1.DiskMemory
-	(*Welcome)(nil),                 // 11: lockstep.v1.Welcome
-	(*ClientFrame)(nil),             // 12: lockstep.v1.ClientFrame
-	(*NodeFrame)(nil),               // 13: lockstep.v1.NodeFrame
-	(*RequestHeader)(nil),           // 14: lockstep.v1.RequestHeader
-	(*OpenSession)(nil),             // 15: lockstep.v1.OpenSession
-	(*SessionOpened)(nil),           // 16: lockstep.v1.SessionOpened
-	(*BindSession)(nil),             // 17: lockstep.v1.BindSession
-	(*SessionBound)(nil),            // 18: lockstep.v1.SessionBound
-	(*TakeOverSession)(nil),         // 19: lockstep.v1.TakeOverSession
-	(*SessionTakenOver)(nil),        // 20: lockstep.v1.SessionTakenOver
-	(*LeaveSession)(nil),            // 21: lockstep.v1.LeaveSession
-	(*EndSession)(nil),              // 22: lockstep.v1.EndSession
-	(*Done)(nil),                    // 23: lockstep.v1.Done
-	(*Acquire)(nil),                 // 24: lockstep.v1.Acquire
-	(*Granted)(nil),                 // 25: lockstep.v1.Granted
-	(*Queued)(nil),                  // 26: lockstep.v1.Queued
-	(*Release)(nil),                 // 27: lockstep.v1.Release
-	(*Released)(nil),                // 28: lockstep.v1.Released
-	(*Convert)(nil),                 // 29: lockstep.v1.Convert
-	(*Extend)(nil),                  // 30: lockstep.v1.Extend
-	(*AcquireLease)(nil),            // 31: lockstep.v1.AcquireLease
-	(*ExtendLease)(nil),             // 32: lockstep.v1.ExtendLease
-	(*ReleaseLease)(nil),            // 33: lockstep.v1.ReleaseLease
-	(*AwaitLease)(nil),              // 34: lockstep.v1.AwaitLease
-	(*ChangeKeys)(nil),              // 35: lockstep.v1.ChangeKeys
-	(*KeyChange)(nil),               // 36: lockstep.v1.KeyChange
-	(*Keys)(nil),                    // 37: lockstep.v1.Keys
-	(*KeyState)(nil),                // 38: lockstep.v1.KeyState
-	(*ShareScript)(nil),             // 39: lockstep.v1.ShareScript
-	(*Script)(nil),                  // 40: lockstep.v1.Script
-	(*Leased)(nil),                  // 41: lockstep.v1.Leased
-	(*SetValue)(nil),                // 42: lockstep.v1.SetValue
-	(*ValueSet)(nil),                // 43: lockstep.v1.ValueSet
-	(*Revoke)(nil),                  // 44: lockstep.v1.Revoke
-	(*Revoked)(nil),                 // 45: lockstep.v1.Revoked
-	(*RevocationSeen)(nil),          // 46: lockstep.v1.RevocationSeen
-	(*ShortenTTL)(nil),              // 47: lockstep.v1.ShortenTTL
-	(*Cancel)(nil),                  // 48: lockstep.v1.Cancel
-	(*Cancelled)(nil),               // 49: lockstep.v1.Cancelled
-	(*GetSession)(nil),              // 50: lockstep.v1.GetSession
-	(*SessionState)(nil),            // 51: lockstep.v1.SessionState
-	(*HeldGrant)(nil),               // 52: lockstep.v1.HeldGrant
-	(*Validate)(nil),                // 53: lockstep.v1.Validate
-	(*Validated)(nil),               // 54: lockstep.v1.Validated
-	(*SendHeartbeats)(nil),          // 55: lockstep.v1.SendHeartbeats
-	(*Heartbeat)(nil),               // 56: lockstep.v1.Heartbeat
-	(*HeartbeatReply)(nil),          // 57: lockstep.v1.HeartbeatReply
-	(*HeartbeatResult)(nil),         // 58: lockstep.v1.HeartbeatResult
-	(*WatchRequest)(nil),            // 59: lockstep.v1.WatchRequest
-	(*ConfirmWatches)(nil),          // 60: lockstep.v1.ConfirmWatches
-	(*StartWatch)(nil),              // 61: lockstep.v1.StartWatch
-	(*StopWatch)(nil),               // 62: lockstep.v1.StopWatch
-	(*WatchFrame)(nil),              // 63: lockstep.v1.WatchFrame
-	(*WatchConfirmed)(nil),          // 64: lockstep.v1.WatchConfirmed
-	(*WatchStarted)(nil),            // 65: lockstep.v1.WatchStarted
-	(*WatchEvents)(nil),             // 66: lockstep.v1.WatchEvents
-	(*WatchEnded)(nil),              // 67: lockstep.v1.WatchEnded
-	(*SessionEvents)(nil),           // 68: lockstep.v1.SessionEvents
-	(*Consistency)(nil),             // 69: lockstep.v1.Consistency
-	(*ReadInfo)(nil),                // 70: lockstep.v1.ReadInfo
-	(*ClockMark)(nil),               // 71: lockstep.v1.ClockMark
-	(*ListLocks)(nil),               // 72: lockstep.v1.ListLocks
-	(*LockList)(nil),                // 73: lockstep.v1.LockList
-	(*ListSessions)(nil),            // 74: lockstep.v1.ListSessions
-	(*SessionList)(nil),             // 75: lockstep.v1.SessionList
-	(*ListWaiters)(nil),             // 76: lockstep.v1.ListWaiters
-	(*WaiterList)(nil),              // 77: lockstep.v1.WaiterList
-	(*SetRules)(nil),                // 78: lockstep.v1.SetRules
-	(*ListRules)(nil),               // 79: lockstep.v1.ListRules
-	(*RuleList)(nil),                // 80: lockstep.v1.RuleList
-	(*ListDeadlocks)(nil),           // 81: lockstep.v1.ListDeadlocks
-	(*DeadlockList)(nil),            // 82: lockstep.v1.DeadlockList
-	(*Explain)(nil),                 // 83: lockstep.v1.Explain
-	(*Explanation)(nil),             // 84: lockstep.v1.Explanation
-	(*ExplainedWaiter)(nil),         // 85: lockstep.v1.ExplainedWaiter
-	(*InTheWay)(nil),                // 86: lockstep.v1.InTheWay
-	(*GetACL)(nil),                  // 87: lockstep.v1.GetACL
-	(*ACL)(nil),                     // 88: lockstep.v1.ACL
-	(*Usage)(nil),                   // 89: lockstep.v1.Usage
-	(*ListLeftovers)(nil),           // 90: lockstep.v1.ListLeftovers
-	(*LeftoverList)(nil),            // 91: lockstep.v1.LeftoverList
-	(*Leftover)(nil),                // 92: lockstep.v1.Leftover
-	(*AccessRule)(nil),              // 93: lockstep.v1.AccessRule
-	(*Quota)(nil),                   // 94: lockstep.v1.Quota
-	(*RevokedCertificate)(nil),      // 95: lockstep.v1.RevokedCertificate
-	(*Password)(nil),                // 96: lockstep.v1.Password
-	(*SetACL)(nil),                  // 97: lockstep.v1.SetACL
-	(*ListMembers)(nil),             // 98: lockstep.v1.ListMembers
-	(*ChangeMember)(nil),            // 99: lockstep.v1.ChangeMember
-	(*MemberList)(nil),              // 100: lockstep.v1.MemberList
-	(*MemberInfo)(nil),              // 101: lockstep.v1.MemberInfo
-	(*ListHistory)(nil),             // 102: lockstep.v1.ListHistory
-	(*HistoryPosition)(nil),         // 103: lockstep.v1.HistoryPosition
-	(*History)(nil),                 // 104: lockstep.v1.History
-	(*HistorySource)(nil),           // 105: lockstep.v1.HistorySource
-	(*HistoryGap)(nil),              // 106: lockstep.v1.HistoryGap
-	(*GetStatus)(nil),               // 107: lockstep.v1.GetStatus
-	(*Status)(nil),                  // 108: lockstep.v1.Status
-	(*SplitBrain)(nil),              // 109: lockstep.v1.SplitBrain
-	(*Distance)(nil),                // 110: lockstep.v1.Distance
-	(*Certificates)(nil),            // 111: lockstep.v1.Certificates
-	(*Authority)(nil),               // 112: lockstep.v1.Authority
-	(*ScheduledBackups)(nil),        // 113: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),           // 114: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),             // 115: lockstep.v1.BackupFrame
-	(*FollowRequest)(nil),           // 116: lockstep.v1.FollowRequest
-	(*FollowResponse)(nil),          // 117: lockstep.v1.FollowResponse
-	(*OpenSessionResponse)(nil),     // 118: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),     // 119: lockstep.v1.BindSessionResponse
-	(*TakeOverSessionResponse)(nil), // 120: lockstep.v1.TakeOverSessionResponse
-	(*LeaveSessionResponse)(nil),    // 121: lockstep.v1.LeaveSessionResponse
-	(*EndSessionResponse)(nil),      // 122: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil),  // 123: lockstep.v1.SendHeartbeatsResponse
-	(*ShortenTTLResponse)(nil),      // 124: lockstep.v1.ShortenTTLResponse
-	(*GetSessionResponse)(nil),      // 125: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),    // 126: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),         // 127: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),         // 128: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),          // 129: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),         // 130: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),          // 131: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),        // 132: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),        // 133: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),          // 134: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil),  // 135: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),        // 136: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),       // 137: lockstep.v1.ListRulesResponse
-	(*ListLocksResponse)(nil),       // 138: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),     // 139: lockstep.v1.ListWaitersResponse
-	(*ListLeftoversResponse)(nil),   // 140: lockstep.v1.ListLeftoversResponse
-	(*ListDeadlocksResponse)(nil),   // 141: lockstep.v1.ListDeadlocksResponse
-	(*ExplainResponse)(nil),         // 142: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 143: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 144: lockstep.v1.GetStatusResponse
-	(*ListMembersResponse)(nil),     // 145: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 146: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 147: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 148: lockstep.v1.SetACLResponse
-	(*OpenSession_Outer)(nil),       // 149: lockstep.v1.OpenSession.Outer
-	(*Member)(nil),                  // 150: lockstep.v1.Member
-	(*Problem)(nil),                 // 151: lockstep.v1.Problem
-	(*Refusal)(nil),                 // 152: lockstep.v1.Refusal
-	(*Position)(nil),                // 153: lockstep.v1.Position
-	(Mode)(0),                       // 154: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 155: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 156: lockstep.v1.Grant
-	(KeyAction)(0),                  // 157: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),             // 158: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 159: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 160: lockstep.v1.WaitOutcome
-	(*Event)(nil),                   // 161: lockstep.v1.Event
-	(*Lock)(nil),                    // 162: lockstep.v1.Lock
-	(Policy)(0),                     // 163: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 164: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 165: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 166: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 167: lockstep.v1.LockDelay
+	(LockSearch_Order)(0),           // 5: lockstep.v1.LockSearch.Order
+	(SessionSearch_Order)(0),        // 6: lockstep.v1.SessionSearch.Order
+	(Leftover_Kind)(0),              // 7: lockstep.v1.Leftover.Kind
+	(ChangeMember_Change)(0),        // 8: lockstep.v1.ChangeMember.Change
+	(*Hello)(nil),                   // 9: lockstep.v1.Hello
+	(*Introduction)(nil),            // 10: lockstep.v1.Introduction
+	(*DiskMember)(nil),              // 11: lockstep.v1.DiskMember
+	(*DiskMemory)(nil),              // 12: lockstep.v1.DiskMemory
+	(*Welcome)(nil),                 // 13: lockstep.v1.Welcome
+	(*ClientFrame)(nil),             // 14: lockstep.v1.ClientFrame
+	(*NodeFrame)(nil),               // 15: lockstep.v1.NodeFrame
+	(*RequestHeader)(nil),           // 16: lockstep.v1.RequestHeader
+	(*OpenSession)(nil),             // 17: lockstep.v1.OpenSession
+	(*SessionOpened)(nil),           // 18: lockstep.v1.SessionOpened
+	(*BindSession)(nil),             // 19: lockstep.v1.BindSession
+	(*SessionBound)(nil),            // 20: lockstep.v1.SessionBound
+	(*TakeOverSession)(nil),         // 21: lockstep.v1.TakeOverSession
+	(*SessionTakenOver)(nil),        // 22: lockstep.v1.SessionTakenOver
+	(*LeaveSession)(nil),            // 23: lockstep.v1.LeaveSession
+	(*EndSession)(nil),              // 24: lockstep.v1.EndSession
+	(*Done)(nil),                    // 25: lockstep.v1.Done
+	(*Acquire)(nil),                 // 26: lockstep.v1.Acquire
+	(*Granted)(nil),                 // 27: lockstep.v1.Granted
+	(*Queued)(nil),                  // 28: lockstep.v1.Queued
+	(*Release)(nil),                 // 29: lockstep.v1.Release
+	(*Released)(nil),                // 30: lockstep.v1.Released
+	(*Convert)(nil),                 // 31: lockstep.v1.Convert
+	(*Extend)(nil),                  // 32: lockstep.v1.Extend
+	(*AcquireLease)(nil),            // 33: lockstep.v1.AcquireLease
+	(*ExtendLease)(nil),             // 34: lockstep.v1.ExtendLease
+	(*ReleaseLease)(nil),            // 35: lockstep.v1.ReleaseLease
+	(*AwaitLease)(nil),              // 36: lockstep.v1.AwaitLease
+	(*ChangeKeys)(nil),              // 37: lockstep.v1.ChangeKeys
+	(*KeyChange)(nil),               // 38: lockstep.v1.KeyChange
+	(*Keys)(nil),                    // 39: lockstep.v1.Keys
+	(*KeyState)(nil),                // 40: lockstep.v1.KeyState
+	(*ShareScript)(nil),             // 41: lockstep.v1.ShareScript
+	(*Script)(nil),                  // 42: lockstep.v1.Script
+	(*Leased)(nil),                  // 43: lockstep.v1.Leased
+	(*SetValue)(nil),                // 44: lockstep.v1.SetValue
+	(*ValueSet)(nil),                // 45: lockstep.v1.ValueSet
+	(*Revoke)(nil),                  // 46: lockstep.v1.Revoke
+	(*Revoked)(nil),                 // 47: lockstep.v1.Revoked
+	(*RevocationSeen)(nil),          // 48: lockstep.v1.RevocationSeen
+	(*ShortenTTL)(nil),              // 49: lockstep.v1.ShortenTTL
+	(*Cancel)(nil),                  // 50: lockstep.v1.Cancel
+	(*Cancelled)(nil),               // 51: lockstep.v1.Cancelled
+	(*GetSession)(nil),              // 52: lockstep.v1.GetSession
+	(*SessionState)(nil),            // 53: lockstep.v1.SessionState
+	(*HeldGrant)(nil),               // 54: lockstep.v1.HeldGrant
+	(*Validate)(nil),                // 55: lockstep.v1.Validate
+	(*Validated)(nil),               // 56: lockstep.v1.Validated
+	(*SendHeartbeats)(nil),          // 57: lockstep.v1.SendHeartbeats
+	(*Heartbeat)(nil),               // 58: lockstep.v1.Heartbeat
+	(*HeartbeatReply)(nil),          // 59: lockstep.v1.HeartbeatReply
+	(*HeartbeatResult)(nil),         // 60: lockstep.v1.HeartbeatResult
+	(*WatchRequest)(nil),            // 61: lockstep.v1.WatchRequest
+	(*ConfirmWatches)(nil),          // 62: lockstep.v1.ConfirmWatches
+	(*StartWatch)(nil),              // 63: lockstep.v1.StartWatch
+	(*StopWatch)(nil),               // 64: lockstep.v1.StopWatch
+	(*WatchFrame)(nil),              // 65: lockstep.v1.WatchFrame
+	(*WatchConfirmed)(nil),          // 66: lockstep.v1.WatchConfirmed
+	(*WatchStarted)(nil),            // 67: lockstep.v1.WatchStarted
+	(*WatchEvents)(nil),             // 68: lockstep.v1.WatchEvents
+	(*WatchEnded)(nil),              // 69: lockstep.v1.WatchEnded
+	(*SessionEvents)(nil),           // 70: lockstep.v1.SessionEvents
+	(*Consistency)(nil),             // 71: lockstep.v1.Consistency
+	(*ReadInfo)(nil),                // 72: lockstep.v1.ReadInfo
+	(*ClockMark)(nil),               // 73: lockstep.v1.ClockMark
+	(*ListLocks)(nil),               // 74: lockstep.v1.ListLocks
+	(*LockSearch)(nil),              // 75: lockstep.v1.LockSearch
+	(*LockList)(nil),                // 76: lockstep.v1.LockList
+	(*ListSessions)(nil),            // 77: lockstep.v1.ListSessions
+	(*SessionSearch)(nil),           // 78: lockstep.v1.SessionSearch
+	(*SessionList)(nil),             // 79: lockstep.v1.SessionList
+	(*ListWaiters)(nil),             // 80: lockstep.v1.ListWaiters
+	(*WaiterList)(nil),              // 81: lockstep.v1.WaiterList
+	(*SetRules)(nil),                // 82: lockstep.v1.SetRules
+	(*ListRules)(nil),               // 83: lockstep.v1.ListRules
+	(*RuleList)(nil),                // 84: lockstep.v1.RuleList
+	(*ListDeadlocks)(nil),           // 85: lockstep.v1.ListDeadlocks
+	(*DeadlockList)(nil),            // 86: lockstep.v1.DeadlockList
+	(*GetWaitGraph)(nil),            // 87: lockstep.v1.GetWaitGraph
+	(*WaitGraph)(nil),               // 88: lockstep.v1.WaitGraph
+	(*BlockingLock)(nil),            // 89: lockstep.v1.BlockingLock
+	(*BlockedRequest)(nil),          // 90: lockstep.v1.BlockedRequest
+	(*Explain)(nil),                 // 91: lockstep.v1.Explain
+	(*Explanation)(nil),             // 92: lockstep.v1.Explanation
+	(*Description)(nil),             // 93: lockstep.v1.Description
+	(*Advice)(nil),                  // 94: lockstep.v1.Advice
+	(*ExplainedWaiter)(nil),         // 95: lockstep.v1.ExplainedWaiter
+	(*InTheWay)(nil),                // 96: lockstep.v1.InTheWay
+	(*GetACL)(nil),                  // 97: lockstep.v1.GetACL
+	(*ACL)(nil),                     // 98: lockstep.v1.ACL
+	(*Usage)(nil),                   // 99: lockstep.v1.Usage
+	(*ListLeftovers)(nil),           // 100: lockstep.v1.ListLeftovers
+	(*LeftoverList)(nil),            // 101: lockstep.v1.LeftoverList
+	(*Leftover)(nil),                // 102: lockstep.v1.Leftover
+	(*AccessRule)(nil),              // 103: lockstep.v1.AccessRule
+	(*Quota)(nil),                   // 104: lockstep.v1.Quota
+	(*RevokedCertificate)(nil),      // 105: lockstep.v1.RevokedCertificate
+	(*Password)(nil),                // 106: lockstep.v1.Password
+	(*SetACL)(nil),                  // 107: lockstep.v1.SetACL
+	(*ListMembers)(nil),             // 108: lockstep.v1.ListMembers
+	(*ChangeMember)(nil),            // 109: lockstep.v1.ChangeMember
+	(*MemberList)(nil),              // 110: lockstep.v1.MemberList
+	(*MemberInfo)(nil),              // 111: lockstep.v1.MemberInfo
+	(*ListHistory)(nil),             // 112: lockstep.v1.ListHistory
+	(*HistoryPosition)(nil),         // 113: lockstep.v1.HistoryPosition
+	(*History)(nil),                 // 114: lockstep.v1.History
+	(*HistorySource)(nil),           // 115: lockstep.v1.HistorySource
+	(*HistoryGap)(nil),              // 116: lockstep.v1.HistoryGap
+	(*GetCluster)(nil),              // 117: lockstep.v1.GetCluster
+	(*Cluster)(nil),                 // 118: lockstep.v1.Cluster
+	(*GetStatus)(nil),               // 119: lockstep.v1.GetStatus
+	(*Status)(nil),                  // 120: lockstep.v1.Status
+	(*SplitBrain)(nil),              // 121: lockstep.v1.SplitBrain
+	(*Distance)(nil),                // 122: lockstep.v1.Distance
+	(*Certificates)(nil),            // 123: lockstep.v1.Certificates
+	(*Authority)(nil),               // 124: lockstep.v1.Authority
+	(*ScheduledBackups)(nil),        // 125: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),           // 126: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),             // 127: lockstep.v1.BackupFrame
+	(*FollowRequest)(nil),           // 128: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),          // 129: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),     // 130: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),     // 131: lockstep.v1.BindSessionResponse
+	(*TakeOverSessionResponse)(nil), // 132: lockstep.v1.TakeOverSessionResponse
+	(*LeaveSessionResponse)(nil),    // 133: lockstep.v1.LeaveSessionResponse
+	(*EndSessionResponse)(nil),      // 134: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil),  // 135: lockstep.v1.SendHeartbeatsResponse
+	(*ShortenTTLResponse)(nil),      // 136: lockstep.v1.ShortenTTLResponse
+	(*GetSessionResponse)(nil),      // 137: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),    // 138: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),         // 139: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),         // 140: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),          // 141: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),         // 142: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),          // 143: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),        // 144: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),        // 145: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),          // 146: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil),  // 147: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),        // 148: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),       // 149: lockstep.v1.ListRulesResponse
+	(*ListLocksResponse)(nil),       // 150: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),     // 151: lockstep.v1.ListWaitersResponse
+	(*ListLeftoversResponse)(nil),   // 152: lockstep.v1.ListLeftoversResponse
+	(*ListDeadlocksResponse)(nil),   // 153: lockstep.v1.ListDeadlocksResponse
+	(*ExplainResponse)(nil),         // 154: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 155: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 156: lockstep.v1.GetStatusResponse
+	(*ListMembersResponse)(nil),     // 157: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 158: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 159: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 160: lockstep.v1.SetACLResponse
+	(*OpenSession_Outer)(nil),       // 161: lockstep.v1.OpenSession.Outer
+	(*Description_Holder)(nil),      // 162: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),     // 163: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),            // 164: lockstep.v1.Cluster.Node
+	(*Cluster_Finding)(nil),         // 165: lockstep.v1.Cluster.Finding
+	(*Member)(nil),                  // 166: lockstep.v1.Member
+	(*Problem)(nil),                 // 167: lockstep.v1.Problem
+	(*Refusal)(nil),                 // 168: lockstep.v1.Refusal
+	(*Position)(nil),                // 169: lockstep.v1.Position
+	(Mode)(0),                       // 170: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 171: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 172: lockstep.v1.Grant
+	(KeyAction)(0),                  // 173: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),             // 174: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 175: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 176: lockstep.v1.WaitOutcome
+	(*Event)(nil),                   // 177: lockstep.v1.Event
+	(*Lock)(nil),                    // 178: lockstep.v1.Lock
+	(Policy)(0),                     // 179: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 180: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 181: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 182: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 183: lockstep.v1.LockDelay
+	(*Attempts)(nil),                // 184: lockstep.v1.Attempts
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
-	8,   // 1: lockstep.v1.Hello.introduction:type_name -> lockstep.v1.Introduction
-	9,   // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
-	10,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
+	10,  // 1: lockstep.v1.Hello.introduction:type_name -> lockstep.v1.Introduction
+	11,  // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
+	12,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	150, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	150, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	151, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
-	8,   // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
-	15,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
-	17,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
-	19,  // 11: lockstep.v1.ClientFrame.take_over_session:type_name -> lockstep.v1.TakeOverSession
-	21,  // 12: lockstep.v1.ClientFrame.leave_session:type_name -> lockstep.v1.LeaveSession
-	22,  // 13: lockstep.v1.ClientFrame.end_session:type_name -> lockstep.v1.EndSession
-	24,  // 14: lockstep.v1.ClientFrame.acquire:type_name -> lockstep.v1.Acquire
-	27,  // 15: lockstep.v1.ClientFrame.release:type_name -> lockstep.v1.Release
-	48,  // 16: lockstep.v1.ClientFrame.cancel:type_name -> lockstep.v1.Cancel
-	50,  // 17: lockstep.v1.ClientFrame.get_session:type_name -> lockstep.v1.GetSession
-	53,  // 18: lockstep.v1.ClientFrame.validate:type_name -> lockstep.v1.Validate
-	72,  // 19: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
-	74,  // 20: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
-	76,  // 21: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
-	107, // 22: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
-	29,  // 23: lockstep.v1.ClientFrame.convert:type_name -> lockstep.v1.Convert
-	30,  // 24: lockstep.v1.ClientFrame.extend:type_name -> lockstep.v1.Extend
-	78,  // 25: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
-	79,  // 26: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
-	81,  // 27: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
-	83,  // 28: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
-	42,  // 29: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
-	44,  // 30: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
-	46,  // 31: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
-	47,  // 32: lockstep.v1.ClientFrame.shorten_ttl:type_name -> lockstep.v1.ShortenTTL
-	55,  // 33: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
-	98,  // 34: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
-	99,  // 35: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
-	102, // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
-	97,  // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
-	87,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
-	90,  // 39: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
-	31,  // 40: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
-	32,  // 41: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
-	33,  // 42: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
-	34,  // 43: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
-	35,  // 44: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
-	39,  // 45: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	151, // 46: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	152, // 47: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
-	16,  // 48: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
-	18,  // 49: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
-	20,  // 50: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	23,  // 51: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
-	25,  // 52: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
-	26,  // 53: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
-	28,  // 54: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	49,  // 55: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	51,  // 56: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	54,  // 57: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	73,  // 58: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	75,  // 59: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	77,  // 60: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	108, // 61: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	68,  // 62: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	80,  // 63: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	82,  // 64: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	84,  // 65: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
-	43,  // 66: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
-	45,  // 67: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	57,  // 68: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	100, // 69: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	104, // 70: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	88,  // 71: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	91,  // 72: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
-	41,  // 73: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
-	37,  // 74: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
-	40,  // 75: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	153, // 76: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	149, // 77: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	153, // 78: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	153, // 79: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	153, // 80: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
-	14,  // 81: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
-	14,  // 82: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	153, // 83: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
-	14,  // 84: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	154, // 85: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	155, // 86: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	156, // 87: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	156, // 88: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	153, // 89: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	153, // 90: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
-	14,  // 91: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	153, // 92: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
-	14,  // 93: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	154, // 94: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
-	14,  // 95: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	154, // 96: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	155, // 97: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
-	36,  // 98: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	157, // 99: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
-	38,  // 100: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	153, // 101: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	156, // 102: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	156, // 103: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	153, // 104: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
-	14,  // 105: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	153, // 106: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
-	14,  // 107: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	153, // 108: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	14,  // 109: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
-	14,  // 110: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
-	14,  // 111: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
+	166, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	166, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	167, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	10,  // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
+	17,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
+	19,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
+	21,  // 11: lockstep.v1.ClientFrame.take_over_session:type_name -> lockstep.v1.TakeOverSession
+	23,  // 12: lockstep.v1.ClientFrame.leave_session:type_name -> lockstep.v1.LeaveSession
+	24,  // 13: lockstep.v1.ClientFrame.end_session:type_name -> lockstep.v1.EndSession
+	26,  // 14: lockstep.v1.ClientFrame.acquire:type_name -> lockstep.v1.Acquire
+	29,  // 15: lockstep.v1.ClientFrame.release:type_name -> lockstep.v1.Release
+	50,  // 16: lockstep.v1.ClientFrame.cancel:type_name -> lockstep.v1.Cancel
+	52,  // 17: lockstep.v1.ClientFrame.get_session:type_name -> lockstep.v1.GetSession
+	55,  // 18: lockstep.v1.ClientFrame.validate:type_name -> lockstep.v1.Validate
+	74,  // 19: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
+	77,  // 20: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
+	80,  // 21: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
+	119, // 22: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
+	31,  // 23: lockstep.v1.ClientFrame.convert:type_name -> lockstep.v1.Convert
+	32,  // 24: lockstep.v1.ClientFrame.extend:type_name -> lockstep.v1.Extend
+	82,  // 25: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
+	83,  // 26: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
+	85,  // 27: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
+	91,  // 28: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
+	44,  // 29: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
+	46,  // 30: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
+	48,  // 31: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
+	49,  // 32: lockstep.v1.ClientFrame.shorten_ttl:type_name -> lockstep.v1.ShortenTTL
+	57,  // 33: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
+	108, // 34: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
+	109, // 35: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
+	112, // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
+	107, // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
+	97,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
+	100, // 39: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
+	33,  // 40: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
+	34,  // 41: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
+	35,  // 42: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
+	36,  // 43: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
+	37,  // 44: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
+	41,  // 45: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
+	167, // 46: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	168, // 47: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
+	18,  // 48: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 49: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 50: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	25,  // 51: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
+	27,  // 52: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
+	28,  // 53: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
+	30,  // 54: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
+	51,  // 55: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	53,  // 56: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	56,  // 57: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	76,  // 58: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	79,  // 59: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	81,  // 60: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	120, // 61: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	70,  // 62: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	84,  // 63: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	86,  // 64: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	92,  // 65: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	45,  // 66: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
+	47,  // 67: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
+	59,  // 68: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	110, // 69: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	114, // 70: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	98,  // 71: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	101, // 72: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
+	43,  // 73: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
+	39,  // 74: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
+	42,  // 75: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
+	169, // 76: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	161, // 77: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	169, // 78: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	169, // 79: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	169, // 80: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
+	16,  // 81: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 82: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
+	169, // 83: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	16,  // 84: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
+	170, // 85: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	171, // 86: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	172, // 87: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	172, // 88: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	169, // 89: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	169, // 90: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	16,  // 91: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
+	169, // 92: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	16,  // 93: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
+	170, // 94: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	16,  // 95: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
+	170, // 96: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	171, // 97: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	38,  // 98: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
+	173, // 99: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	40,  // 100: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
+	169, // 101: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	172, // 102: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	172, // 103: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	169, // 104: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	16,  // 105: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
+	169, // 106: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	16,  // 107: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
+	169, // 108: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	16,  // 109: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 110: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 111: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
 	2,   // 112: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	156, // 113: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	156, // 114: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	153, // 115: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	158, // 116: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	52,  // 117: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	159, // 118: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	160, // 119: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	153, // 120: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	13,  // 121: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
-	156, // 122: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	156, // 123: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	153, // 124: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	56,  // 125: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
-	58,  // 126: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	172, // 113: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	172, // 114: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	169, // 115: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	174, // 116: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	54,  // 117: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	175, // 118: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	176, // 119: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	169, // 120: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	15,  // 121: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
+	172, // 122: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	172, // 123: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	169, // 124: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	58,  // 125: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
+	60,  // 126: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
 	3,   // 127: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	153, // 128: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
-	61,  // 129: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	62,  // 130: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	60,  // 131: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	153, // 132: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
-	65,  // 133: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	73,  // 134: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	66,  // 135: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	67,  // 136: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	64,  // 137: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
-	151, // 138: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
-	153, // 139: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	161, // 140: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	153, // 141: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	169, // 128: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	63,  // 129: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	64,  // 130: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	62,  // 131: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
+	169, // 132: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	67,  // 133: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	76,  // 134: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	68,  // 135: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	69,  // 136: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	66,  // 137: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
+	167, // 138: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	169, // 139: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	177, // 140: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	169, // 141: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
 	4,   // 142: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	153, // 143: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	161, // 144: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	153, // 145: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
-	71,  // 146: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
-	69,  // 147: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	162, // 148: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	70,  // 149: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	69,  // 150: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	158, // 151: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	70,  // 152: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	69,  // 153: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	159, // 154: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	70,  // 155: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
-	14,  // 156: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	163, // 157: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	164, // 158: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	69,  // 159: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	165, // 160: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	70,  // 161: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	69,  // 162: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	166, // 163: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	70,  // 164: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	69,  // 165: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	162, // 166: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	165, // 167: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	85,  // 168: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	158, // 169: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	70,  // 170: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	159, // 171: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	86,  // 172: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
-	154, // 173: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
-	156, // 174: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
-	167, // 175: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
-	159, // 176: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
-	69,  // 177: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	93,  // 178: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	94,  // 179: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	95,  // 180: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	70,  // 181: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	89,  // 182: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	96,  // 183: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	69,  // 184: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
-	92,  // 185: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
-	92,  // 186: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
-	70,  // 187: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
-	5,   // 188: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
-	14,  // 189: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	88,  // 190: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	96,  // 191: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
-	6,   // 192: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	101, // 193: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	150, // 194: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	103, // 195: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	103, // 196: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	106, // 197: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	105, // 198: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	103, // 199: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	103, // 200: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	150, // 201: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	150, // 202: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	153, // 203: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	113, // 204: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	111, // 205: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	110, // 206: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	109, // 207: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	112, // 208: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
-	151, // 209: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	51,  // 210: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	68,  // 211: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	13,  // 212: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
-	16,  // 213: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	18,  // 214: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	20,  // 215: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	23,  // 216: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
-	23,  // 217: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	57,  // 218: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	23,  // 219: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
-	51,  // 220: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	75,  // 221: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	25,  // 222: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 223: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	25,  // 224: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 225: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	25,  // 226: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 227: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	49,  // 228: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	54,  // 229: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	43,  // 230: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	45,  // 231: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	23,  // 232: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	23,  // 233: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	80,  // 234: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	73,  // 235: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	77,  // 236: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	91,  // 237: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	82,  // 238: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	84,  // 239: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	104, // 240: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	108, // 241: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	100, // 242: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	100, // 243: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	88,  // 244: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	23,  // 245: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	15,  // 246: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	17,  // 247: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	19,  // 248: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
-	21,  // 249: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
-	22,  // 250: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	55,  // 251: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	47,  // 252: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
-	50,  // 253: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	74,  // 254: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	116, // 255: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	24,  // 256: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	29,  // 257: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	30,  // 258: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	27,  // 259: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	48,  // 260: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	53,  // 261: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	42,  // 262: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	44,  // 263: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	46,  // 264: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	78,  // 265: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	79,  // 266: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	72,  // 267: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	76,  // 268: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	90,  // 269: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	81,  // 270: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	83,  // 271: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	102, // 272: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	61,  // 273: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
-	107, // 274: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	98,  // 275: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	99,  // 276: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	87,  // 277: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	97,  // 278: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	114, // 279: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	118, // 280: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	119, // 281: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	120, // 282: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
-	121, // 283: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
-	122, // 284: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	123, // 285: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	124, // 286: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
-	125, // 287: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	126, // 288: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	117, // 289: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	127, // 290: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	128, // 291: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	129, // 292: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	130, // 293: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	131, // 294: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	132, // 295: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	133, // 296: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	134, // 297: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	135, // 298: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	136, // 299: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	137, // 300: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	138, // 301: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	139, // 302: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	140, // 303: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	141, // 304: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	142, // 305: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	143, // 306: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	63,  // 307: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	144, // 308: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	145, // 309: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	146, // 310: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	147, // 311: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	148, // 312: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	115, // 313: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	280, // [280:314] is the sub-list for method output_type
-	246, // [246:280] is the sub-list for method input_type
-	246, // [246:246] is the sub-list for extension type_name
-	246, // [246:246] is the sub-list for extension extendee
-	0,   // [0:246] is the sub-list for field type_name
+	169, // 143: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	177, // 144: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	169, // 145: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	73,  // 146: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
+	71,  // 147: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	75,  // 148: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
+	5,   // 149: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
+	178, // 150: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	72,  // 151: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	174, // 152: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	71,  // 153: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	78,  // 154: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
+	6,   // 155: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
+	174, // 156: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	72,  // 157: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	71,  // 158: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	175, // 159: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	72,  // 160: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	16,  // 161: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	179, // 162: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	180, // 163: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	71,  // 164: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	181, // 165: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	72,  // 166: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	71,  // 167: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	182, // 168: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	72,  // 169: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	71,  // 170: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
+	89,  // 171: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
+	174, // 172: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	72,  // 173: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
+	172, // 174: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	183, // 175: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	90,  // 176: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
+	184, // 177: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	175, // 178: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	89,  // 179: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
+	71,  // 180: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	178, // 181: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	181, // 182: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	95,  // 183: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	174, // 184: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	72,  // 185: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	93,  // 186: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
+	162, // 187: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	163, // 188: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	94,  // 189: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
+	175, // 190: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	96,  // 191: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
+	170, // 192: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
+	172, // 193: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
+	183, // 194: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
+	175, // 195: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
+	71,  // 196: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	103, // 197: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	104, // 198: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	105, // 199: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	72,  // 200: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	99,  // 201: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	106, // 202: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	71,  // 203: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
+	102, // 204: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
+	102, // 205: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
+	72,  // 206: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
+	7,   // 207: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
+	16,  // 208: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	98,  // 209: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	106, // 210: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	8,   // 211: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	111, // 212: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	166, // 213: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	113, // 214: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	113, // 215: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	116, // 216: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	115, // 217: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	113, // 218: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	113, // 219: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	164, // 220: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	165, // 221: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
+	166, // 222: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	166, // 223: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	169, // 224: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	125, // 225: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	123, // 226: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	122, // 227: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	121, // 228: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	124, // 229: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
+	167, // 230: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	53,  // 231: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	70,  // 232: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 233: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
+	18,  // 234: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 235: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 236: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	25,  // 237: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
+	25,  // 238: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	59,  // 239: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	25,  // 240: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
+	53,  // 241: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	79,  // 242: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	27,  // 243: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 244: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	27,  // 245: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 246: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	27,  // 247: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	30,  // 248: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	51,  // 249: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	56,  // 250: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	45,  // 251: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	47,  // 252: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	25,  // 253: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	25,  // 254: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	84,  // 255: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	76,  // 256: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	81,  // 257: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	101, // 258: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	86,  // 259: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	92,  // 260: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	114, // 261: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	120, // 262: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	110, // 263: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	110, // 264: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	98,  // 265: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	25,  // 266: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	172, // 267: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	166, // 268: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	120, // 269: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 270: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 271: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 272: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
+	23,  // 273: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
+	24,  // 274: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	57,  // 275: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	49,  // 276: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
+	52,  // 277: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	77,  // 278: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	128, // 279: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	26,  // 280: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	31,  // 281: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	32,  // 282: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	29,  // 283: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	50,  // 284: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	55,  // 285: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	44,  // 286: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	46,  // 287: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	48,  // 288: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	82,  // 289: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	83,  // 290: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	74,  // 291: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	80,  // 292: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	100, // 293: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	85,  // 294: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	91,  // 295: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	112, // 296: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	63,  // 297: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
+	119, // 298: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	108, // 299: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	109, // 300: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	97,  // 301: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	107, // 302: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	126, // 303: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	130, // 304: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	131, // 305: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	132, // 306: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
+	133, // 307: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
+	134, // 308: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	135, // 309: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	136, // 310: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
+	137, // 311: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	138, // 312: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	129, // 313: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	139, // 314: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	140, // 315: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	141, // 316: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	142, // 317: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	143, // 318: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	144, // 319: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	145, // 320: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	146, // 321: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	147, // 322: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	148, // 323: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	149, // 324: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	150, // 325: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	151, // 326: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	152, // 327: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	153, // 328: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	154, // 329: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	155, // 330: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	65,  // 331: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	156, // 332: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	157, // 333: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	158, // 334: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	159, // 335: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	160, // 336: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	127, // 337: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	304, // [304:338] is the sub-list for method output_type
+	270, // [270:304] is the sub-list for method input_type
+	270, // [270:270] is the sub-list for extension type_name
+	270, // [270:270] is the sub-list for extension extendee
+	0,   // [0:270] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -13127,23 +14475,23 @@ func file_lockstep_v1_client_proto_init() {
 		(*WatchFrame_Unconfirmed)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[62].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[71].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[101].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[108].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[73].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[111].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[118].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[110].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[120].OneofWrappers = []any{
 		(*FollowResponse_SessionState)(nil),
 		(*FollowResponse_SessionEvents)(nil),
 		(*FollowResponse_Answer)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[120].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[130].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[121].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[131].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -13152,8 +14500,8 @@ func file_lockstep_v1_client_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
-			NumEnums:      7,
-			NumMessages:   143,
+			NumEnums:      9,
+			NumMessages:   157,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -982,7 +982,11 @@ type Grant struct {
 	// The grant outlives its session. After the session has ended, session and owner are 0.
 	Persistent bool `protobuf:"varint,41,opt,name=persistent,proto3" json:"persistent,omitempty"`
 	// session is the number of a lease. Only Lock.holders says so.
-	Lease         bool `protobuf:"varint,42,opt,name=lease,proto3" json:"lease,omitempty"`
+	Lease bool `protobuf:"varint,42,opt,name=lease,proto3" json:"lease,omitempty"`
+	// An address of the holder's job or trace, as the holder gave it, or empty. Only listings and explanations have it.
+	Link string `protobuf:"bytes,43,opt,name=link,proto3" json:"link,omitempty"`
+	// The ID of the trace in which the lock was requested, in 32 hexadecimal digits, or empty. Likewise.
+	TraceId       string `protobuf:"bytes,44,opt,name=trace_id,json=traceId,proto3" json:"trace_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1127,6 +1131,20 @@ func (x *Grant) GetLease() bool {
 		return x.Lease
 	}
 	return false
+}
+
+func (x *Grant) GetLink() string {
+	if x != nil {
+		return x.Link
+	}
+	return ""
+}
+
+func (x *Grant) GetTraceId() string {
+	if x != nil {
+		return x.TraceId
+	}
+	return ""
 }
 
 // LockRequest is one lock that a request asks for.
@@ -1449,7 +1467,11 @@ type Lock struct {
 	// Log time of the read. Compare the other log times of this message with it.
 	NowNs uint64 `protobuf:"varint,7,opt,name=now_ns,json=nowNs,proto3" json:"now_ns,omitempty"`
 	// Unset if the lock has no value.
-	Value         *Value `protobuf:"bytes,30,opt,name=value,proto3" json:"value,omitempty"`
+	Value *Value `protobuf:"bytes,30,opt,name=value,proto3" json:"value,omitempty"`
+	// Only in searches and explanations: the log time at which the oldest waiter was queued, or 0.
+	WaitingSinceNs uint64 `protobuf:"varint,8,opt,name=waiting_since_ns,json=waitingSinceNs,proto3" json:"waiting_since_ns,omitempty"`
+	// Likewise. Unset unless an attempt was refused recently.
+	Attempts      *Attempts `protobuf:"bytes,9,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1540,6 +1562,83 @@ func (x *Lock) GetValue() *Value {
 	return nil
 }
 
+func (x *Lock) GetWaitingSinceNs() uint64 {
+	if x != nil {
+		return x.WaitingSinceNs
+	}
+	return 0
+}
+
+func (x *Lock) GetAttempts() *Attempts {
+	if x != nil {
+		return x.Attempts
+	}
+	return nil
+}
+
+// Attempts counts the recent requests for a lock. It shows callers that try again and again instead of waiting, as Redis clients
+// do. Only the leader knows it.
+type Attempts struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Granted uint64                 `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
+	Refused uint64                 `protobuf:"varint,2,opt,name=refused,proto3" json:"refused,omitempty"`
+	// The log time since which every attempt was refused, or 0 if the last one was granted.
+	RefusedSinceNs uint64 `protobuf:"varint,3,opt,name=refused_since_ns,json=refusedSinceNs,proto3" json:"refused_since_ns,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *Attempts) Reset() {
+	*x = Attempts{}
+	mi := &file_lockstep_v1_lock_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Attempts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Attempts) ProtoMessage() {}
+
+func (x *Attempts) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_lock_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Attempts.ProtoReflect.Descriptor instead.
+func (*Attempts) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Attempts) GetGranted() uint64 {
+	if x != nil {
+		return x.Granted
+	}
+	return 0
+}
+
+func (x *Attempts) GetRefused() uint64 {
+	if x != nil {
+		return x.Refused
+	}
+	return 0
+}
+
+func (x *Attempts) GetRefusedSinceNs() uint64 {
+	if x != nil {
+		return x.RefusedSinceNs
+	}
+	return 0
+}
+
 // Value is the data stored with a lock. It is never empty.
 type Value struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1554,7 +1653,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[6]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1566,7 +1665,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[6]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1579,7 +1678,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{6}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Value) GetData() []byte {
@@ -1631,14 +1730,16 @@ type SessionInfo struct {
 	// This is a lease and not a session. ttl_ns is the hold with which it was acquired, or 0 if it lasts until it is released.
 	Lease bool `protobuf:"varint,19,opt,name=lease,proto3" json:"lease,omitempty"`
 	// The time until a lease ends, unless it is extended. 0 if it has no end or waits.
-	RemainingNs   int64 `protobuf:"varint,20,opt,name=remaining_ns,json=remainingNs,proto3" json:"remaining_ns,omitempty"`
+	RemainingNs int64 `protobuf:"varint,20,opt,name=remaining_ns,json=remainingNs,proto3" json:"remaining_ns,omitempty"`
+	// It is about to end: it has missed heartbeats, or it is a lease of which little remains.
+	Ending        bool `protobuf:"varint,21,opt,name=ending,proto3" json:"ending,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SessionInfo) Reset() {
 	*x = SessionInfo{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[7]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1650,7 +1751,7 @@ func (x *SessionInfo) String() string {
 func (*SessionInfo) ProtoMessage() {}
 
 func (x *SessionInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[7]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1663,7 +1764,7 @@ func (x *SessionInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionInfo.ProtoReflect.Descriptor instead.
 func (*SessionInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{7}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SessionInfo) GetSession() uint64 {
@@ -1806,6 +1907,13 @@ func (x *SessionInfo) GetRemainingNs() int64 {
 	return 0
 }
 
+func (x *SessionInfo) GetEnding() bool {
+	if x != nil {
+		return x.Ending
+	}
+	return false
+}
+
 // WaitOutcome is the result of a wait.
 type WaitOutcome struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -1823,7 +1931,7 @@ type WaitOutcome struct {
 
 func (x *WaitOutcome) Reset() {
 	*x = WaitOutcome{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[8]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1835,7 +1943,7 @@ func (x *WaitOutcome) String() string {
 func (*WaitOutcome) ProtoMessage() {}
 
 func (x *WaitOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[8]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1848,7 +1956,7 @@ func (x *WaitOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitOutcome.ProtoReflect.Descriptor instead.
 func (*WaitOutcome) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *WaitOutcome) GetWaiter() uint64 {
@@ -1937,14 +2045,16 @@ type Event struct {
 	// Unix time in nanoseconds at which the leader proposed the entry, by its clock. 0: unknown.
 	ClockNs int64 `protobuf:"varint,90,opt,name=clock_ns,json=clockNs,proto3" json:"clock_ns,omitempty"`
 	// session is the number of a lease.
-	Lease         bool `protobuf:"varint,91,opt,name=lease,proto3" json:"lease,omitempty"`
+	Lease bool `protobuf:"varint,91,opt,name=lease,proto3" json:"lease,omitempty"`
+	// Only in watches, with QUEUED and GRANTED: the label of the session.
+	Label         string `protobuf:"bytes,92,opt,name=label,proto3" json:"label,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[9]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1956,7 +2066,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[9]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1969,7 +2079,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{9}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Event) GetPosition() *Position {
@@ -2161,6 +2271,13 @@ func (x *Event) GetLease() bool {
 	return false
 }
 
+func (x *Event) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
 // Revoker is the operator who revoked a grant.
 type Revoker struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -2174,7 +2291,7 @@ type Revoker struct {
 
 func (x *Revoker) Reset() {
 	*x = Revoker{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[10]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2186,7 +2303,7 @@ func (x *Revoker) String() string {
 func (*Revoker) ProtoMessage() {}
 
 func (x *Revoker) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[10]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2199,7 +2316,7 @@ func (x *Revoker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoker.ProtoReflect.Descriptor instead.
 func (*Revoker) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{10}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Revoker) GetPrincipal() string {
@@ -2243,7 +2360,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[11]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2255,7 +2372,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[11]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2268,7 +2385,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{11}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Refusal) GetReason() Reason {
@@ -2336,7 +2453,7 @@ type Rules struct {
 
 func (x *Rules) Reset() {
 	*x = Rules{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[12]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2348,7 +2465,7 @@ func (x *Rules) String() string {
 func (*Rules) ProtoMessage() {}
 
 func (x *Rules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[12]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2361,7 +2478,7 @@ func (x *Rules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rules.ProtoReflect.Descriptor instead.
 func (*Rules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{12}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Rules) GetPath() string {
@@ -2421,7 +2538,7 @@ type Deadlock struct {
 
 func (x *Deadlock) Reset() {
 	*x = Deadlock{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[13]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2433,7 +2550,7 @@ func (x *Deadlock) String() string {
 func (*Deadlock) ProtoMessage() {}
 
 func (x *Deadlock) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[13]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2446,7 +2563,7 @@ func (x *Deadlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deadlock.ProtoReflect.Descriptor instead.
 func (*Deadlock) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{13}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Deadlock) GetPosition() *Position {
@@ -2489,7 +2606,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[14]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2501,7 +2618,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[14]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2514,7 +2631,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{14}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Member) GetNode() string {
@@ -2553,7 +2670,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[15]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2565,7 +2682,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[15]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2578,7 +2695,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{15}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Problem) GetCode() Code {
@@ -2617,14 +2734,16 @@ type Deadlock_Link struct {
 	Mode    Mode                   `protobuf:"varint,4,opt,name=mode,proto3,enum=lockstep.v1.Mode" json:"mode,omitempty"`
 	// Token of the next link's grant that blocks this one, or 0 if the next link is ahead in the
 	// queue.
-	Token         uint64 `protobuf:"varint,5,opt,name=token,proto3" json:"token,omitempty"`
+	Token uint64 `protobuf:"varint,5,opt,name=token,proto3" json:"token,omitempty"`
+	// The label of the session, which may be gone by now.
+	Label         string `protobuf:"bytes,6,opt,name=label,proto3" json:"label,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Deadlock_Link) Reset() {
 	*x = Deadlock_Link{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[16]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2636,7 +2755,7 @@ func (x *Deadlock_Link) String() string {
 func (*Deadlock_Link) ProtoMessage() {}
 
 func (x *Deadlock_Link) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[16]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2649,7 +2768,7 @@ func (x *Deadlock_Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deadlock_Link.ProtoReflect.Descriptor instead.
 func (*Deadlock_Link) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{13, 0}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{14, 0}
 }
 
 func (x *Deadlock_Link) GetSession() uint64 {
@@ -2687,6 +2806,13 @@ func (x *Deadlock_Link) GetToken() uint64 {
 	return 0
 }
 
+func (x *Deadlock_Link) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
 var File_lockstep_v1_lock_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_lock_proto_rawDesc = "" +
@@ -2694,7 +2820,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x16lockstep/v1/lock.proto\x12\vlockstep.v1\".\n" +
 	"\bPosition\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\f\n" +
-	"\x01n\x18\x02 \x01(\rR\x01n\"\xb5\x03\n" +
+	"\x01n\x18\x02 \x01(\rR\x01n\"\xe4\x03\n" +
 	"\x05Grant\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x14\n" +
@@ -2716,7 +2842,9 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\n" +
 	"persistent\x18) \x01(\bR\n" +
 	"persistent\x12\x14\n" +
-	"\x05lease\x18* \x01(\bR\x05lease\"r\n" +
+	"\x05lease\x18* \x01(\bR\x05lease\x12\x12\n" +
+	"\x04link\x18+ \x01(\tR\x04link\x12\x19\n" +
+	"\btrace_id\x18, \x01(\tR\atraceId\"r\n" +
 	"\vLockRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12%\n" +
 	"\x04mode\x18\x02 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x18\n" +
@@ -2744,7 +2872,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x04mode\x18\x01 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x19\n" +
 	"\buntil_ns\x18\x03 \x01(\x04R\auntilNs\x12\x18\n" +
-	"\apermits\x182 \x01(\rR\apermits\"\xa9\x02\n" +
+	"\apermits\x182 \x01(\rR\apermits\"\x86\x03\n" +
 	"\x04Lock\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12,\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x16.lockstep.v1.LockStateR\x05state\x12,\n" +
@@ -2755,11 +2883,17 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\n" +
 	"last_token\x18\x06 \x01(\x04R\tlastToken\x12\x15\n" +
 	"\x06now_ns\x18\a \x01(\x04R\x05nowNs\x12(\n" +
-	"\x05value\x18\x1e \x01(\v2\x12.lockstep.v1.ValueR\x05value\"K\n" +
+	"\x05value\x18\x1e \x01(\v2\x12.lockstep.v1.ValueR\x05value\x12(\n" +
+	"\x10waiting_since_ns\x18\b \x01(\x04R\x0ewaitingSinceNs\x121\n" +
+	"\battempts\x18\t \x01(\v2\x15.lockstep.v1.AttemptsR\battempts\"h\n" +
+	"\bAttempts\x12\x18\n" +
+	"\agranted\x18\x01 \x01(\x04R\agranted\x12\x18\n" +
+	"\arefused\x18\x02 \x01(\x04R\arefused\x12(\n" +
+	"\x10refused_since_ns\x18\x03 \x01(\x04R\x0erefusedSinceNs\"K\n" +
 	"\x05Value\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x14\n" +
-	"\x05grant\x18\x03 \x01(\x04R\x05grant\"\x89\x05\n" +
+	"\x05grant\x18\x03 \x01(\x04R\x05grant\"\xa1\x05\n" +
 	"\vSessionInfo\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x123\n" +
@@ -2782,14 +2916,15 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x13requests_per_second\x18\x11 \x01(\x01R\x11requestsPerSecond\x12\x18\n" +
 	"\aaddress\x18\x12 \x01(\tR\aaddress\x12\x14\n" +
 	"\x05lease\x18\x13 \x01(\bR\x05lease\x12!\n" +
-	"\fremaining_ns\x18\x14 \x01(\x03R\vremainingNs\"\xcc\x01\n" +
+	"\fremaining_ns\x18\x14 \x01(\x03R\vremainingNs\x12\x16\n" +
+	"\x06ending\x18\x15 \x01(\bR\x06ending\"\xcc\x01\n" +
 	"\vWaitOutcome\x12\x16\n" +
 	"\x06waiter\x18\x01 \x01(\x04R\x06waiter\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12.\n" +
 	"\x06reason\x18\x04 \x01(\x0e2\x16.lockstep.v1.EndReasonR\x06reason\x121\n" +
 	"\bposition\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x10\n" +
-	"\x03age\x182 \x01(\x04R\x03age\"\x9d\x06\n" +
+	"\x03age\x182 \x01(\x04R\x03age\"\xb3\x06\n" +
 	"\x05Event\x121\n" +
 	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12*\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x16.lockstep.v1.EventKindR\x04kind\x12\x17\n" +
@@ -2820,7 +2955,8 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x03age\x184 \x01(\x04R\x03age\x12.\n" +
 	"\arevoker\x18U \x01(\v2\x14.lockstep.v1.RevokerR\arevoker\x12\x19\n" +
 	"\bclock_ns\x18Z \x01(\x03R\aclockNs\x12\x14\n" +
-	"\x05lease\x18[ \x01(\bR\x05lease\"U\n" +
+	"\x05lease\x18[ \x01(\bR\x05lease\x12\x14\n" +
+	"\x05label\x18\\ \x01(\tR\x05label\"U\n" +
 	"\aRevoker\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12\x16\n" +
@@ -2839,18 +2975,19 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x06policy\x18\x03 \x01(\x0e2\x13.lockstep.v1.PolicyR\x06policy\x129\n" +
 	"\tdeadlocks\x18\x04 \x01(\x0e2\x1b.lockstep.v1.DeadlockSchemeR\tdeadlocks\x12\x17\n" +
 	"\astep_ns\x18\x05 \x01(\x03R\x06stepNs\x12\x12\n" +
-	"\x04seed\x18\x06 \x01(\x04R\x04seed\"\xaa\x02\n" +
+	"\x04seed\x18\x06 \x01(\x04R\x04seed\"\xc0\x02\n" +
 	"\bDeadlock\x121\n" +
 	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x17\n" +
 	"\atime_ns\x18\x02 \x01(\x04R\x06timeNs\x120\n" +
 	"\x05links\x18\x03 \x03(\v2\x1a.lockstep.v1.Deadlock.LinkR\x05links\x12\x16\n" +
-	"\x06length\x18\x04 \x01(\rR\x06length\x1a\x87\x01\n" +
+	"\x06length\x18\x04 \x01(\rR\x06length\x1a\x9d\x01\n" +
 	"\x04Link\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\x04R\x05owner\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12%\n" +
 	"\x04mode\x18\x04 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x14\n" +
-	"\x05token\x18\x05 \x01(\x04R\x05token\"L\n" +
+	"\x05token\x18\x05 \x01(\x04R\x05token\x12\x14\n" +
+	"\x05label\x18\x06 \x01(\tR\x05label\"L\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -3012,7 +3149,7 @@ func file_lockstep_v1_lock_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_lockstep_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_lockstep_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_lockstep_v1_lock_proto_goTypes = []any{
 	(Mode)(0),             // 0: lockstep.v1.Mode
 	(LockState)(0),        // 1: lockstep.v1.LockState
@@ -3030,17 +3167,18 @@ var file_lockstep_v1_lock_proto_goTypes = []any{
 	(*Waiter)(nil),        // 13: lockstep.v1.Waiter
 	(*LockDelay)(nil),     // 14: lockstep.v1.LockDelay
 	(*Lock)(nil),          // 15: lockstep.v1.Lock
-	(*Value)(nil),         // 16: lockstep.v1.Value
-	(*SessionInfo)(nil),   // 17: lockstep.v1.SessionInfo
-	(*WaitOutcome)(nil),   // 18: lockstep.v1.WaitOutcome
-	(*Event)(nil),         // 19: lockstep.v1.Event
-	(*Revoker)(nil),       // 20: lockstep.v1.Revoker
-	(*Refusal)(nil),       // 21: lockstep.v1.Refusal
-	(*Rules)(nil),         // 22: lockstep.v1.Rules
-	(*Deadlock)(nil),      // 23: lockstep.v1.Deadlock
-	(*Member)(nil),        // 24: lockstep.v1.Member
-	(*Problem)(nil),       // 25: lockstep.v1.Problem
-	(*Deadlock_Link)(nil), // 26: lockstep.v1.Deadlock.Link
+	(*Attempts)(nil),      // 16: lockstep.v1.Attempts
+	(*Value)(nil),         // 17: lockstep.v1.Value
+	(*SessionInfo)(nil),   // 18: lockstep.v1.SessionInfo
+	(*WaitOutcome)(nil),   // 19: lockstep.v1.WaitOutcome
+	(*Event)(nil),         // 20: lockstep.v1.Event
+	(*Revoker)(nil),       // 21: lockstep.v1.Revoker
+	(*Refusal)(nil),       // 22: lockstep.v1.Refusal
+	(*Rules)(nil),         // 23: lockstep.v1.Rules
+	(*Deadlock)(nil),      // 24: lockstep.v1.Deadlock
+	(*Member)(nil),        // 25: lockstep.v1.Member
+	(*Problem)(nil),       // 26: lockstep.v1.Problem
+	(*Deadlock_Link)(nil), // 27: lockstep.v1.Deadlock.Link
 }
 var file_lockstep_v1_lock_proto_depIdxs = []int32{
 	0,  // 0: lockstep.v1.Grant.mode:type_name -> lockstep.v1.Mode
@@ -3053,33 +3191,34 @@ var file_lockstep_v1_lock_proto_depIdxs = []int32{
 	1,  // 7: lockstep.v1.Lock.state:type_name -> lockstep.v1.LockState
 	11, // 8: lockstep.v1.Lock.holders:type_name -> lockstep.v1.Grant
 	14, // 9: lockstep.v1.Lock.lock_delays:type_name -> lockstep.v1.LockDelay
-	16, // 10: lockstep.v1.Lock.value:type_name -> lockstep.v1.Value
-	2,  // 11: lockstep.v1.SessionInfo.state:type_name -> lockstep.v1.SessionStateKind
-	10, // 12: lockstep.v1.SessionInfo.opened:type_name -> lockstep.v1.Position
-	10, // 13: lockstep.v1.SessionInfo.grants_position:type_name -> lockstep.v1.Position
-	3,  // 14: lockstep.v1.WaitOutcome.reason:type_name -> lockstep.v1.EndReason
-	10, // 15: lockstep.v1.WaitOutcome.position:type_name -> lockstep.v1.Position
-	10, // 16: lockstep.v1.Event.position:type_name -> lockstep.v1.Position
-	4,  // 17: lockstep.v1.Event.kind:type_name -> lockstep.v1.EventKind
-	0,  // 18: lockstep.v1.Event.mode:type_name -> lockstep.v1.Mode
-	3,  // 19: lockstep.v1.Event.reason:type_name -> lockstep.v1.EndReason
-	16, // 20: lockstep.v1.Event.value:type_name -> lockstep.v1.Value
-	20, // 21: lockstep.v1.Event.revoker:type_name -> lockstep.v1.Revoker
-	7,  // 22: lockstep.v1.Refusal.reason:type_name -> lockstep.v1.Reason
-	11, // 23: lockstep.v1.Refusal.holder:type_name -> lockstep.v1.Grant
-	10, // 24: lockstep.v1.Refusal.position:type_name -> lockstep.v1.Position
-	5,  // 25: lockstep.v1.Rules.policy:type_name -> lockstep.v1.Policy
-	6,  // 26: lockstep.v1.Rules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	10, // 27: lockstep.v1.Deadlock.position:type_name -> lockstep.v1.Position
-	26, // 28: lockstep.v1.Deadlock.links:type_name -> lockstep.v1.Deadlock.Link
-	9,  // 29: lockstep.v1.Problem.code:type_name -> lockstep.v1.Code
-	24, // 30: lockstep.v1.Problem.leader:type_name -> lockstep.v1.Member
-	0,  // 31: lockstep.v1.Deadlock.Link.mode:type_name -> lockstep.v1.Mode
-	32, // [32:32] is the sub-list for method output_type
-	32, // [32:32] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	17, // 10: lockstep.v1.Lock.value:type_name -> lockstep.v1.Value
+	16, // 11: lockstep.v1.Lock.attempts:type_name -> lockstep.v1.Attempts
+	2,  // 12: lockstep.v1.SessionInfo.state:type_name -> lockstep.v1.SessionStateKind
+	10, // 13: lockstep.v1.SessionInfo.opened:type_name -> lockstep.v1.Position
+	10, // 14: lockstep.v1.SessionInfo.grants_position:type_name -> lockstep.v1.Position
+	3,  // 15: lockstep.v1.WaitOutcome.reason:type_name -> lockstep.v1.EndReason
+	10, // 16: lockstep.v1.WaitOutcome.position:type_name -> lockstep.v1.Position
+	10, // 17: lockstep.v1.Event.position:type_name -> lockstep.v1.Position
+	4,  // 18: lockstep.v1.Event.kind:type_name -> lockstep.v1.EventKind
+	0,  // 19: lockstep.v1.Event.mode:type_name -> lockstep.v1.Mode
+	3,  // 20: lockstep.v1.Event.reason:type_name -> lockstep.v1.EndReason
+	17, // 21: lockstep.v1.Event.value:type_name -> lockstep.v1.Value
+	21, // 22: lockstep.v1.Event.revoker:type_name -> lockstep.v1.Revoker
+	7,  // 23: lockstep.v1.Refusal.reason:type_name -> lockstep.v1.Reason
+	11, // 24: lockstep.v1.Refusal.holder:type_name -> lockstep.v1.Grant
+	10, // 25: lockstep.v1.Refusal.position:type_name -> lockstep.v1.Position
+	5,  // 26: lockstep.v1.Rules.policy:type_name -> lockstep.v1.Policy
+	6,  // 27: lockstep.v1.Rules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	10, // 28: lockstep.v1.Deadlock.position:type_name -> lockstep.v1.Position
+	27, // 29: lockstep.v1.Deadlock.links:type_name -> lockstep.v1.Deadlock.Link
+	9,  // 30: lockstep.v1.Problem.code:type_name -> lockstep.v1.Code
+	25, // 31: lockstep.v1.Problem.leader:type_name -> lockstep.v1.Member
+	0,  // 32: lockstep.v1.Deadlock.Link.mode:type_name -> lockstep.v1.Mode
+	33, // [33:33] is the sub-list for method output_type
+	33, // [33:33] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_lock_proto_init() }
@@ -3093,7 +3232,7 @@ func file_lockstep_v1_lock_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_lock_proto_rawDesc), len(file_lockstep_v1_lock_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -395,6 +395,8 @@ func (x *Grant) encode(e *encoder) {
 	e.number(320, uint64(x.Revocation))
 	e.number(328, protowire.EncodeBool(x.Persistent))
 	e.number(336, protowire.EncodeBool(x.Lease))
+	e.text(346, x.Link)
+	e.text(354, x.TraceId)
 	e.number(400, uint64(x.Permits))
 }
 
@@ -434,6 +436,10 @@ func (x *Grant) decode(d *decoder) {
 			x.Persistent = d.number() != 0
 		case 336:
 			x.Lease = d.number() != 0
+		case 346:
+			x.Link = d.text()
+		case 354:
+			x.TraceId = d.text()
 		case 400:
 			x.Permits = uint32(d.number())
 		default:
