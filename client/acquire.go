@@ -55,6 +55,7 @@ func newAcquire(o *lockOptions, owner OwnerID, l *Lock, and ...*Lock) *acquire {
 	a.msg.Of = o.of
 	a.msg.Priority = o.priority
 	a.msg.Persistent = o.persistent
+	a.msg.Link = o.link
 	a.body.Acquire = &a.msg
 	a.frame.Body = &a.body
 	for _, other := range and {

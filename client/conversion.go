@@ -37,6 +37,9 @@ func (g *Grant) Convert(ctx context.Context, to Mode, opts ...LockOption) error 
 	if options.priority != 0 {
 		options.wrong = "a conversion has no priority: it goes ahead of all requests for new grants"
 	}
+	if options.link != "" {
+		options.wrong = "a conversion keeps the link of its grant: leave WithLink out"
+	}
 	if options.wrong != "" {
 		return &Error{Op: "convert", Path: g.Path(), Err: ErrInvalid, Detail: options.wrong}
 	}

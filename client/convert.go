@@ -22,7 +22,7 @@ func later(a, b Position) Position {
 
 // The functions that translate messages are generated from these lines; internal/generate explains them.
 //
-//lockstep:copy grantInfo(*lockstepv1.Grant) GrantInfo
+//lockstep:copy grantInfo(*lockstepv1.Grant) GrantInfo TraceID=TraceId
 //lockstep:copy waiterInfo(*lockstepv1.Waiter) WaiterInfo
 //lockstep:copy lockInfo(*lockstepv1.Lock) LockInfo
 //lockstep:copy value(*lockstepv1.Value) *Value

@@ -37,6 +37,9 @@ type GrantInfo struct {
 	Persistent bool `json:"persistent,omitempty"`
 	// Lease is set if Session is the number of a lease. Only LockInfo.Holders says so.
 	Lease bool `json:"lease,omitempty"`
+	// Link is from WithLink, and TraceID names the trace of the request in hexadecimal. Only listings and explanations have them.
+	Link    string `json:"link,omitempty"`
+	TraceID string `json:"trace_id,omitempty"`
 }
 
 // WaiterInfo describes a queued request.

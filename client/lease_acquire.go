@@ -40,7 +40,7 @@ type LeaseRequest struct {
 }
 
 // AcquireLease waits in fair order until a new lease has its locks. It takes the options WithMode, WithPermits,
-// WithWait, WithPriority and WithLockDelay. Nothing extends or releases the lease in the background, and Close leaves
+// WithWait, WithPriority, WithLink and WithLockDelay. Nothing extends or releases the lease in the background, and Close leaves
 // it alone.
 //
 // If ctx ends first, or no node answers the first request in time, the client releases the lease.
@@ -94,7 +94,7 @@ func (r *LeaseRequest) check(o *lockOptions) error {
 
 func (r *LeaseRequest) message(o *lockOptions) *lockstepv1.AcquireLease {
 	m := &lockstepv1.AcquireLease{
-		Secret: []byte(r.Secret), Label: r.Label, Path: r.Path, Mode: lockstepv1.Mode(o.mode), Permits: o.permits, Of: o.of,
+		Secret: []byte(r.Secret), Label: r.Label, Path: r.Path, Mode: lockstepv1.Mode(o.mode), Permits: o.permits, Of: o.of, Link: o.link,
 		WaitNs: int64(o.wait), DelayNs: int64(o.delay), Priority: o.priority, Data: slices.Clone(r.Value), IfVersion: (*uint64)(r.IfVersion),
 	}
 	if r.TTL != NoTTL {

@@ -132,6 +132,8 @@ func grantInfo(in *lockstepv1.Grant) (out GrantInfo) {
 	out.Revocation = in.GetRevocation()
 	out.Persistent = in.GetPersistent()
 	out.Lease = in.GetLease()
+	out.Link = in.GetLink()
+	out.TraceID = in.GetTraceId()
 	return out
 }
 

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 )
@@ -46,7 +47,7 @@ func WithOuters(outers ...Outer) SessionOption {
 }
 
 // LockOption configures a lock, or one request for it. Lock.Acquire takes the options of a request:
-// WithWait and WithPriority. Grant.Convert takes WithWait only.
+// WithWait, WithPriority and WithLink. Grant.Convert takes WithWait only.
 type LockOption func(*lockOptions)
 
 type lockOptions struct {
@@ -60,6 +61,7 @@ type lockOptions struct {
 	yield               yielding
 	wait                time.Duration // noLimit, or 0 or more
 	priority            uint32
+	link                string
 	// request is set while the options of one request are applied.
 	request bool
 	// wrong says what is wrong with the options. It is empty if nothing is.
@@ -180,6 +182,16 @@ const MaxPriority = 1000
 // if the namespace's policy uses priorities; see admin.Client.SetRules. A priority only affects the order of
 // the queue; it never takes a lock from its holder.
 func WithPriority(n uint32) LockOption { return func(o *lockOptions) { o.priority = n } }
+
+// WithLink gives the address of the caller's job or trace. Everybody who may read the lock sees it with the grant. It must be an
+// http or https URL without credentials, in at most 512 bytes of printable ASCII, or the request fails with ErrInvalid. The empty
+// string means no link. Acquiring again while holding does not change the link.
+func WithLink(url string) LockOption {
+	return func(o *lockOptions) {
+		o.link = url
+		o.wrong = cmp.Or(o.wrong, checkString("the link", url))
+	}
+}
 
 // WithWait limits the time in the queue. When it is over, the service withdraws the request and
 // Acquire returns ErrTimeout. The service measures the limit in log time: a change of leader can

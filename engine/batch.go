@@ -77,12 +77,18 @@ func (x codec) openSession(c *OpenSession) codec {
 func (x codec) acquire(c *Acquire) codec {
 	x = x.owner(&c.Owner).string(&c.Path).byte((*byte)(&c.Mode)).int((*int64)(&c.Wait)).duration(&c.Hold).duration(&c.Delay)
 	special := c.special()
-	x = x.bool(&special)
+	x = x.flagAndSource(&special, &c.Source)
 	if !special {
 		return x // most requests
 	}
 	x = x.bool(&c.Persistent).uint32(&c.Permits).uint32(&c.Of).uint32(&c.Priority).requested(&c.And)
 	return x.must(c.special())
+}
+
+func (x codec) acquireLease(c *AcquireLease) codec {
+	x = x.hash(&c.SecretHash).string(&c.Principal).string(&c.Label).string(&c.Path).byte((*byte)(&c.Mode))
+	x = x.uint32(&c.Permits).uint32(&c.Of).requested(&c.And).int((*int64)(&c.Wait)).uint32(&c.Priority)
+	return x.duration(&c.Hold).duration(&c.Delay).string(&c.Data).flagAndSource(&c.Checked, &c.Source).version(&c.Version)
 }
 
 // special reports whether a request uses fields that most requests do not.

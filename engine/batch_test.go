@@ -196,6 +196,7 @@ func FuzzDecodeBatch(f *testing.F) {
 	f.Add(AppendBatch(nil, Batch{Time: 1000, Commands: everyCommand()}))
 	f.Add([]byte{})
 	f.Add([]byte{batchVersion, 0, 0})
+	f.Add(AppendBatch(nil, Batch{Commands: []Command{&Acquire{Source: sourceOf("a")}, &AcquireLease{Source: sourceOf("b")}}}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		batch, err := DecodeBatch(data)
 		if err != nil {

@@ -159,7 +159,7 @@ func (c *Acquire) check() string {
 	case c.Priority > MaxPriority:
 		return fmt.Sprintf("the priority is %d: want 0 to %d", c.Priority, MaxPriority)
 	}
-	if what := firstOf(checkWait(c.Wait), c.checkLocks()); what != "" {
+	if what := firstOf(checkWait(c.Wait), c.checkLocks(), c.Source.check()); what != "" {
 		return what
 	}
 	if c.Hold != 0 {

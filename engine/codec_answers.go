@@ -62,7 +62,8 @@ func (x codec) grant(g *Grant) codec {
 	x = x.token(&g.Token).token(&g.Floor).uint32(&g.Count)
 	x = x.position(&g.Since).logTime(&g.SinceTime).waiter(&g.Waiter).logTime(&g.Until)
 	if more {
-		x = x.extras(&g.First, &g.Permits, &g.Revocation, &g.Persistent)
+		x = x.extras(&g.First, &g.Permits, &g.Revocation, &g.Persistent, &g.Source)
+		x = x.must(g.Source == nil)
 	}
 	return x
 }
@@ -111,16 +112,17 @@ const (
 	extraPermits    = 1 << 1
 	extraRevocation = 1 << 2
 	extraPersistent = 1 << 3 // no value follows
+	extraSource     = 1 << 4
 )
 
-func (x codec) extras(first *Token, permits *uint32, revocation *uint64, persistent *bool) codec {
+func (x codec) extras(first *Token, permits *uint32, revocation *uint64, persistent *bool, source **Source) codec {
 	which := uint64(0)
-	for i, set := range [...]bool{*first != 0, *permits != 0, *revocation != 0, *persistent} {
+	for i, set := range [...]bool{*first != 0, *permits != 0, *revocation != 0, *persistent, *source != nil} {
 		if set {
 			which |= 1 << i
 		}
 	}
-	x = x.uint(&which).must(which != 0 && which < extraPersistent<<1)
+	x = x.uint(&which).must(which != 0 && which < extraSource<<1)
 	if which&extraFirst != 0 {
 		x = x.token(first).must(*first != 0)
 	}
@@ -129,6 +131,9 @@ func (x codec) extras(first *Token, permits *uint32, revocation *uint64, persist
 	}
 	if which&extraRevocation != 0 {
 		x = x.uint(revocation).must(*revocation != 0)
+	}
+	if which&extraSource != 0 {
+		x = x.source(source)
 	}
 	if !x.writes() {
 		*persistent = which&extraPersistent != 0

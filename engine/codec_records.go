@@ -264,16 +264,17 @@ func (x codec) holder(g *grant) codec {
 	x = x.session(&g.session).owner(&g.owner).token(&g.token).token(&g.floor)
 	x = x.uint(&g.sinceIndex).uint32(&g.sinceN).logTime(&g.sinceTime).waiter(&t.waiter)
 	x = x.logTime(&t.until).span(&t.delay, MaxDelay).uint(&g.age)
-	more := t.first != 0 || t.permits != 0 || t.revocation != 0 || g.persistent
+	more := t.first != 0 || t.permits != 0 || t.revocation != 0 || g.persistent || t.source != nil
 	x = x.markedMode(&g.mode, &more).uint32(&g.count).uint32(&g.incarnation)
 	if more {
-		x = x.extras(&t.first, &t.permits, &t.revocation, &g.persistent)
+		x = x.extras(&t.first, &t.permits, &t.revocation, &g.persistent, &t.source)
 	}
 	if t.revocation != 0 {
 		x = x.byte((*byte)(&g.revocationReason))
 	}
 	if !x.writes() {
 		g.setTerms(t)
+		x = x.must(t.source.check() == "")
 	}
 	return x
 }
@@ -348,7 +349,7 @@ func (x codec) lockDelay(c *lockDelay) codec {
 func (x codec) waiterRecord(w *waiter) codec {
 	x = x.waiter(&w.id).int(&w.key.Rank).session(&w.session).uint32(&w.incarnation).owner(&w.owner).uint(&w.sequence)
 	x = x.position(&w.since).logTime(&w.sinceTime).logTime(&w.deadline).span(&w.hold, MaxHold).span(&w.delay, MaxDelay)
-	x = x.uint32(&w.priority).uint(&w.age).token(&w.convert).requested(&w.requested).bool(&w.persistent)
+	x = x.uint32(&w.priority).uint(&w.age).token(&w.convert).requested(&w.requested).flagAndSource(&w.persistent, &w.source)
 	if x.writes() {
 		return x
 	}
@@ -356,7 +357,7 @@ func (x codec) waiterRecord(w *waiter) codec {
 	for i := range w.requested {
 		x = x.must(w.requested[i].check() == "" && (i == 0 || w.requested[i].Path > w.requested[i-1].Path))
 	}
-	return x.must(len(w.requested) > 0 && len(w.requested) <= MaxLocksAtOnce)
+	return x.must(len(w.requested) > 0 && len(w.requested) <= MaxLocksAtOnce && w.source.check() == "")
 }
 
 func appendHeader(dst []byte, st *state) []byte {

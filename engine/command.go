@@ -159,6 +159,8 @@ type Acquire struct {
 	Delay time.Duration
 	// Persistent lets the grant outlive the session; see persistent.go.
 	Persistent bool
+	// Source may be nil. Re-entering the lock does not change the source of its grant.
+	Source *Source
 }
 
 // Release releases one acquisition of the grant with Token. Token may also be one that the grant

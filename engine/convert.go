@@ -178,7 +178,7 @@ func (e *Engine) swap(s *session, l *lock, t Token, m Mode, w *waiter) Token {
 	places := e.places(make([]place, 0, 8), []LockRequest{{Path: l.path, Mode: m}})
 	ev := Event{
 		Kind: EventConverted, Path: l.path, Session: s.id, Owner: g.owner, Mode: m, Token: token,
-		Previous: g.token, Floor: e.reach(places), Count: g.count, Until: g.terms().until, Client: s.client,
+		Previous: g.token, Floor: e.reach(places), Count: g.count, Until: g.terms().until, Client: s.client, Source: g.terms().source,
 	}
 	e.announce(places, token)
 	next := g.terms()

@@ -68,6 +68,8 @@ type Event struct {
 	Client *Client
 	// Revoker is the operator who revoked the grant.
 	Revoker *Revoker
+	// Source is that of the request, or nil. It is set when a wait or a grant begins or ends, and with conversions.
+	Source *Source
 }
 
 // Client names the client that opened a session. It is immutable.

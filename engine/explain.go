@@ -73,11 +73,7 @@ func (e *Engine) explain(queued *waiter, path string, ahead int) Explained {
 		return !x.More
 	}
 	s, _ := e.sessions.Get(queued.session)
-	w := &waiter{ // without the fields that the engine changes concurrently
-		key: queued.key, session: queued.session, owner: queued.owner,
-		convert: queued.convert, requested: queued.requested, places: queued.places,
-	}
-	w.inside = e.insideOf(s, w)
+	w := e.detached(queued)
 	for _, p := range w.places {
 		l, _ := e.locks.Get(p.path)
 		if w.inside > 0 {
@@ -108,9 +104,20 @@ func (e *Engine) explain(queued *waiter, path string, ahead int) Explained {
 	return x
 }
 
+// detached copies a waiter without the fields that the engine changes concurrently.
+func (e *Engine) detached(queued *waiter) *waiter {
+	s, _ := e.sessions.Get(queued.session)
+	w := &waiter{
+		key: queued.key, session: queued.session, owner: queued.owner,
+		convert: queued.convert, requested: queued.requested, places: queued.places,
+	}
+	w.inside = e.insideOf(s, w)
+	return w
+}
+
 // holding describes a holder that blocks a request.
 func (e *Engine) holding(o blocker, m Mode) InTheWay {
-	holder := o.lock.holder(o.grant)
+	holder := o.lock.listed(o.grant)
 	at := InTheWay{Path: o.lock.path, Mode: m, Holder: &holder}
 	if s, lives := e.sessions.Get(holder.Session); lives {
 		if until := e.takeoverWait(s); until > e.time {

@@ -66,10 +66,13 @@ func (e *Engine) giveOne(s *session, w *waiter, want *LockRequest, places []plac
 	if w.hold > 0 {
 		t.until = logtime.Add(e.time, w.hold)
 	}
+	if w.source != nil && l.holders.len() < MaxSources {
+		t.source = w.source
+	}
 	g.setTerms(t)
 	ev := Event{
 		Kind: EventGranted, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Permits: g.terms().permits,
-		Token: g.token, Floor: g.floor, Count: 1, Until: g.terms().until, Client: s.client,
+		Token: g.token, Floor: g.floor, Count: 1, Until: g.terms().until, Client: s.client, Source: w.source,
 	}
 	if w.id != 0 {
 		ev.Waiter = w.id
@@ -126,7 +129,7 @@ func (e *Engine) indexGrant(s *session, l *lock, g *grant) {
 	} else {
 		u = e.creatorOf(Leftover{l.path, LeftoverGrant, g.token})
 	}
-	e.charge(u, shareOf(l.path), memoryOfPlace)
+	e.charge(u, shareOf(l.path), g.memory())
 	e.grants++
 	if g.terms().until != 0 {
 		e.due.Insert(0, dueKey{g.terms().until, g.since()}, dueItem{kind: dueHold, path: l.path, token: g.token})
@@ -143,7 +146,7 @@ func (e *Engine) dropGrant(s *session, l *lock, g *grant) (u *user) {
 	} else {
 		u = e.removeLeftover(Leftover{l.path, LeftoverGrant, g.token})
 	}
-	e.charge(u, -shareOf(l.path), -memoryOfPlace)
+	e.charge(u, -shareOf(l.path), -g.memory())
 	e.grants--
 	if g.terms().until != 0 {
 		e.due.Delete(0, dueKey{g.terms().until, g.since()})
@@ -171,7 +174,7 @@ func (e *Engine) endGrantBy(path string, token Token, reason EndReason, by *Revo
 	maker := e.dropGrant(s, l, &g)
 	ev := Event{
 		Kind: EventGrantEnded, Path: path, Session: g.session, Owner: g.owner, Mode: g.mode, Permits: g.terms().permits, Token: token,
-		Reason: reason, Since: g.sinceTime, Revoker: by,
+		Reason: reason, Since: g.sinceTime, Revoker: by, Source: g.terms().source,
 	}
 	if s != nil {
 		ev.Client = s.client

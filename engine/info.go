@@ -30,6 +30,8 @@ type Grant struct {
 	// Revocation is the number of the revocation that the holder has to confirm; 0 if the grant is
 	// not being revoked.
 	Revocation uint64
+	// Source is set only in listings and explanations, and only if the request had one.
+	Source *Source
 }
 
 // Waiter is a queued request.

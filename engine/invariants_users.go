@@ -102,9 +102,9 @@ func (c *census) session(s *session) {
 func (c *census) lock(l *lock) {
 	for g := range l.holders.all() {
 		if s, lives := c.sessions.Get(g.session); lives {
-			c.charge(c.of(s.client.Principal), shareOf(l.path), memoryOfPlace)
+			c.charge(c.of(s.client.Principal), shareOf(l.path), g.memory())
 		} else {
-			c.charge(c.maker(Leftover{l.path, LeftoverGrant, g.token}), shareOf(l.path), memoryOfPlace)
+			c.charge(c.maker(Leftover{l.path, LeftoverGrant, g.token}), shareOf(l.path), g.memory())
 		}
 	}
 	if l.line != nil {

@@ -37,12 +37,14 @@ type AcquireLease struct {
 	// Checked makes the engine refuse the lease unless the value at Path has Version, on arrival and at the claim.
 	Checked bool
 	Version Version
+	// Source may be nil.
+	Source *Source
 }
 
 // acquire returns the request of the lease's owner.
 func (c *AcquireLease) acquire() Acquire {
 	a := Acquire{
-		Request: Request{Session: 1, Incarnation: 1, Sequence: 1}, Owner: leaseOwner,
+		Request: Request{Session: 1, Incarnation: 1, Sequence: 1}, Owner: leaseOwner, Source: c.Source,
 		Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of, And: c.And, Wait: c.Wait, Priority: c.Priority, Hold: c.Hold, Delay: c.Delay,
 	}
 	if len(c.And) > 0 {
@@ -81,10 +83,11 @@ func checkBearer(secretHash [32]byte, principal string) string {
 	return firstOf(checkSome("secret", secretHash != [32]byte{}), checkPrincipal(principal))
 }
 
-// fingerprintOf ignores the label and the wait, which may differ between the attempts of a caller.
+// fingerprintOf ignores the label, the wait and the source, which may differ between the attempts of a caller.
 func (e *Engine) fingerprintOf(c *AcquireLease) uint64 {
 	e.compared = *c
 	e.compared.Label, e.compared.Wait = "", NoWait
+	e.compared.Source = nil
 	e.scratch = writer(e.scratch[:0]).body(&e.compared).data
 	return fingerprint.Of(uint64(c.Kind()), e.scratch)
 }

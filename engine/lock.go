@@ -273,7 +273,7 @@ func (l *lock) info() LockInfo {
 	info := l.besideHolders()
 	info.Holders = make([]Grant, 0, l.holders.len())
 	for g := range l.holders.all() {
-		info.Holders = append(info.Holders, l.holder(g))
+		info.Holders = append(info.Holders, l.listed(g))
 	}
 	return info
 }

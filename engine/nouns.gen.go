@@ -244,7 +244,7 @@ func (x codec) body(v Command) codec {
 	case *Extend:
 		return x.owner(&v.Owner).string(&v.Path).token(&v.Token).duration(&v.Hold)
 	case *AcquireLease:
-		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Label).string(&v.Path).byte((*uint8)(&v.Mode)).uint32(&v.Permits).uint32(&v.Of).requested(&v.And).int((*int64)(&v.Wait)).uint32(&v.Priority).duration(&v.Hold).duration(&v.Delay).string(&v.Data).bool(&v.Checked).version(&v.Version)
+		return x.acquireLease(v)
 	case *ExtendLease:
 		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Path).token(&v.Token).duration(&v.Hold).uint(&v.Nonce)
 	case *ReleaseLease:

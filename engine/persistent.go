@@ -3,7 +3,7 @@ package engine
 import "lockstep/internal/probe"
 
 // A persistent grant outlives its session. It is for holders that want nobody else to continue
-// before a person has stepsUsed. After the session's end the grant has no owner and keeps its token.
+// before a person has looked. After the session's end the grant has no owner and keeps its token.
 // It ends when an operator or the principal that left it behind revokes it, or at the end of its hold.
 
 // leaveBehind detaches a persistent grant from its ended session. It returns false if the grant is
@@ -19,9 +19,9 @@ func (e *Engine) leaveBehind(s *session, path string, token Token, reason EndRea
 	s.own.remove(e.generation, l, g)
 	s.grants--
 	s.user.Grants--
-	e.charge(s.user, -shareOf(path), -memoryOfPlace)
+	e.charge(s.user, -shareOf(path), -g.memory())
 	e.addLeftover(Leftover{path, LeftoverGrant, token}, s.user)
-	e.charge(s.user, shareOf(path), memoryOfPlace)
+	e.charge(s.user, shareOf(path), g.memory())
 	s.grantsChanged = e.emit(Event{
 		Kind: EventLeftBehind, Path: path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: token, Reason: reason, Client: s.client,
 	})

@@ -11,7 +11,7 @@ import (
 // reason persists. Two requests with the same sequence are the same request if their bodies are equal.
 func (e *Engine) request(c Command) Result {
 	header := c.header()
-	e.scratch = writer(e.scratch[:0]).body(c).data
+	e.scratch = appendIdentity(e.scratch[:0], c)
 	fingerprint := fingerprint.Of(uint64(c.Kind()), e.scratch) | 1 // never anyRequest
 	s, answer := e.admit(header, fingerprint)
 	if answer != nil {
@@ -26,6 +26,16 @@ func (e *Engine) request(c Command) Result {
 	}
 	e.keep(s, header.Sequence, fingerprint, result)
 	return result
+}
+
+// appendIdentity appends the body of a request without its source, which may differ between the attempts of a caller.
+func appendIdentity(dst []byte, c Command) []byte {
+	if a, is := c.(*Acquire); is && a.Source != nil {
+		plain := *a
+		plain.Source = nil
+		return writer(dst).acquire(&plain).data
+	}
+	return writer(dst).body(c).data
 }
 
 // performWithOwnBudget performs a request with its principal's own budget of search steps. So nobody can spend the search steps with which

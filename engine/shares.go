@@ -70,7 +70,7 @@ func (l Limits) Memory() uint64 { return 8<<10 + 512*uint64(l.Locks) }
 func (w *waiter) memory() int {
 	n := memoryOfWaiter + memoryOfPlace*len(w.places)
 	for i := range w.requested {
-		n += len(w.requested[i].Path)
+		n += len(w.requested[i].Path) + w.source.memory()
 	}
 	return n
 }
@@ -80,7 +80,7 @@ func (w *waiter) takes(waits bool) int {
 	if waits {
 		return w.memory()
 	}
-	n := memoryOfPlace * len(w.requested)
+	n := (memoryOfPlace + w.source.memory()) * len(w.requested)
 	for i := range w.requested[1:] {
 		n += memoryOfPlace + len(w.requested[i+1].Path)
 	}

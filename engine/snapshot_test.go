@@ -353,6 +353,7 @@ func FuzzRestore(f *testing.F) {
 	f.Add(snapshot(f, governed(f)))
 	f.Add(snapshot(f, withLeases()))
 	f.Add(snapshot(f, withKeys()))
+	f.Add(snapshot(f, withSources()))
 	f.Add(snapshot(f, raised(f, governed(f))))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		checkRestored(t, data)
@@ -369,7 +370,7 @@ func TestLargestRecordsFit(t *testing.T) {
 		mode: Exclusive, count: MaxCount, incarnation: 1<<32 - 1, age: most,
 		rare: &terms{waiter: most, until: MaxLogTime, delay: MaxDelay, permits: MaxPermits, first: most},
 	})
-	assert.Less(t, (1<<17)*len(x.data)+1024, maxRecordBytes)
+	assert.Less(t, (1<<17)*len(x.data)+MaxSources*2*MaxLinkBytes+1024, maxRecordBytes)
 
 	s := &session{endedWaits: []WaitOutcome{{Waiter: most, Sequence: MaxSequence, Token: most, Reason: EndCancelled, Position: top}}}
 	s.incarnation, s.client = 1, new(Client)

@@ -12,6 +12,7 @@ type terms struct {
 	// revocation is the number of the grant's revocation; 0 if it is not being revoked.
 	revocation uint64
 	permits    uint32
+	source     *Source
 }
 
 func (g *grant) terms() terms {

@@ -8,6 +8,7 @@ func (e *Engine) emitWait(s *session, w *waiter, ev Event) (first Position) {
 	ev.Waiter = w.id
 	ev.Sequence = w.sequence
 	ev.Token = w.convert
+	ev.Source = w.source
 	for i, want := range w.requested {
 		ev.Path = want.Path
 		ev.Mode = want.Mode

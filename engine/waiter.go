@@ -27,6 +27,8 @@ type waiter struct {
 	// persistent is set if the grants are to outlive the session.
 	persistent bool
 	priority   uint32
+	// source may be nil. A conversion has none.
+	source *Source
 	// age is the age of the owner; older owners have smaller numbers. See ageOf.
 	age uint64
 	// convert is the token of the grant whose mode the request changes; 0 if it asks for new

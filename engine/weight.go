@@ -58,6 +58,7 @@ func (c *Acquire) weight() int {
 		long += len(path) / pathPerWeight
 		previous = path
 	}
+	bytes += c.Source.Bytes() * (1 + len(c.And)) // the audit log has the link once for each lock
 	return max(weightOf(places)+bytes/bytesPerWeight, 1+long)
 }
 

@@ -61,6 +61,8 @@ type HistoryRecord struct {
 	Token   client.Token     `json:"token,omitempty"`
 	// Previous is the token before a conversion.
 	Previous client.Token `json:"previous,omitempty"`
+	// Link is the address of the holder's job, as the holder gave it. Only grants and conversions have it.
+	Link string `json:"link,omitempty"`
 	// HeldMS is how long an ended grant lasted, in milliseconds.
 	HeldMS int64 `json:"held_ms,omitempty"`
 	// By is the operator who caused it, and ByClient what the operator's client says about itself.

@@ -68,7 +68,7 @@ func (c *call) leaseFor(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.A
 		hold = cmp.Or(hold, defaultTTL)
 	}
 	request := &lockstepv1.AcquireLease{
-		Secret: []byte(m.GetSecret()), Label: m.GetLabel(), Path: m.GetPath(), Of: m.GetOf(),
+		Secret: []byte(m.GetSecret()), Label: m.GetLabel(), Path: m.GetPath(), Of: m.GetOf(), Link: m.GetLink(),
 		WaitNs: max(-1, int64(m.GetWaitMs())*1e6), HoldNs: int64(hold), DelayNs: int64(m.GetDelayMs()) * 1e6,
 		Priority: m.GetPriority(), And: m.GetAnd(), Data: []byte(m.GetValue()), IfVersion: m.IfVersion,
 	}

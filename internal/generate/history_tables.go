@@ -103,6 +103,7 @@ var omitted = []string{
 	"Grant.lease", "Event.lease", "SessionInfo.remaining_ns", "ListSessions.only", "ListSessions.without_leases",
 	// What only helps people to find a lock and its holder.
 	"ListLocks.search", "ListSessions.search", "Lock.waiting_since_ns", "Lock.attempts", "SessionInfo.ending",
+	"Acquire.link", "AcquireLease.link",
 	"Grant.link", "Grant.trace_id", "Event.label", "Deadlock.Link.label",
 	// What only get-acl returns.
 	"ACL.version", "ACL.principal", "ACL.operator", "ACL.info", "ACL.usage",

@@ -64,6 +64,7 @@ type item struct {
 	session  engine.SessionID
 	token    engine.Token
 	previous engine.Token
+	source   *engine.Source
 	held     time.Duration
 	client   *engine.Client
 	revoker  *engine.Revoker
@@ -178,6 +179,7 @@ func (c *Collector) Applied(e *engine.Engine, a *replica.Applied) {
 		it.origin = a.Origins[ev.Command]
 		switch ev.Kind { //nolint:exhaustive // the others have nothing else to record
 		case engine.EventGranted, engine.EventConverted:
+			it.source = ev.Source
 			if ev.Waiter != 0 {
 				it.origin = nil // the command that made this possible was another client's
 			}

@@ -40,6 +40,7 @@ func (s *Encoder) AppendLine(dst []byte, r *Record) []byte {
 		l = append(l, `,"lease":true`...)
 	}
 	l = l.anyText(`,"mode":`, r.Mode).anyToken(`,"token":"`, r.Token).anyToken(`,"previous":"`, r.Previous)
+	l = l.anyText(`,"link":`, r.Link)
 	if r.HeldMS != 0 {
 		l = strconv.AppendInt(append(l, `,"held_ms":`...), r.HeldMS, 10)
 	}

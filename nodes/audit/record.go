@@ -98,6 +98,8 @@ type Record struct {
 	Token uint64 `json:"token,string,omitempty"`
 	// Previous is the token before a conversion.
 	Previous uint64 `json:"previous,string,omitempty"`
+	// Link is the address of the holder's job, as the holder gave it. Only grants and conversions have it.
+	Link string `json:"link,omitempty"`
 	// HeldMS is how long the grant lasted since it was granted or last converted, in milliseconds.
 	HeldMS int64 `json:"held_ms,omitempty"`
 	// By is the principal of the operator who caused this, and ByClient what its client says about

@@ -49,6 +49,9 @@ func (t *Translator) record(ev *item) Record {
 		Position: Position{Index: ev.index, N: ev.n},
 	}
 	r.setOrigin(ev.origin)
+	if ev.source != nil {
+		r.Link = ev.source.Link
+	}
 	if ev.mode != 0 {
 		r.Mode = ev.mode.String()
 	}

@@ -77,6 +77,9 @@ func listLocks(q *request) {
 	for l := range q.view.Locks(q.path, m.GetAfter()) {
 		records := 1 + len(l.Holders) + len(l.LockDelays)
 		bytes := len(l.Path)
+		for i := range l.Holders {
+			bytes += l.Holders[i].Source.Bytes()
+		}
 		if l.Value != nil {
 			bytes += len(l.Value.Data)
 		}

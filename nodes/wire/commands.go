@@ -14,6 +14,8 @@ import (
 //lockstep:copy fromOpenSession(*lockstepv1.OpenSession) *engine.OpenSession SecretHash=- Principal=-
 //lockstep:copy fromTakeOver(*lockstepv1.TakeOverSession) *engine.TakeOver SecretHash=- Principal=-
 //lockstep:copy fromAcquireLease(*lockstepv1.AcquireLease) *engine.AcquireLease SecretHash=- Principal=- Version=IfVersion Checked=-
+//lockstep:also Source=sourceOf(Link)
+//lockstep:copy fromAcquire(*lockstepv1.Acquire) *engine.Acquire Source=sourceOf(Link)
 //lockstep:copy fromExtendLease(*lockstepv1.ExtendLease) *engine.ExtendLease SecretHash=- Principal=-
 //lockstep:copy fromReleaseLease(*lockstepv1.ReleaseLease) *engine.ReleaseLease SecretHash=- Principal=-
 //lockstep:copy fromChangeKeys(*lockstepv1.ChangeKeys) *engine.ChangeKeys SecretHash=- Principal=-
@@ -58,6 +60,14 @@ func finishFromPassword(p *rights.Password, m *lockstepv1.Password) {
 	if len(m.GetHash()) == len(p.Hash) {
 		copy(p.Hash[:], m.GetHash())
 	}
+}
+
+// sourceOf returns the source of a request with this link. The caller of Command adds the trace context.
+func sourceOf(link string) *engine.Source {
+	if link == "" {
+		return nil
+	}
+	return &engine.Source{Link: link}
 }
 
 // verbs converts a set of rights. Numbers out of range must not turn into existing rights.

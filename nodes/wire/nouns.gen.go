@@ -166,7 +166,35 @@ func fromAcquireLease(in *lockstepv1.AcquireLease) (out *engine.AcquireLease) {
 	out.Delay = time.Duration(in.GetDelayNs())
 	out.Data = string(in.GetData())
 	out.Version = engine.Version(in.GetIfVersion())
+	out.Source = sourceOf(in.GetLink())
 	finishFromAcquireLease(out, in)
+	return out
+}
+
+// fromAcquire translates *lockstepv1.Acquire to *engine.Acquire.
+func fromAcquire(in *lockstepv1.Acquire) (out *engine.Acquire) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.Acquire)
+	out.Request = fromHeader(in.GetHeader())
+	out.Owner = engine.OwnerID(in.GetOwner())
+	out.Path = in.GetPath()
+	out.Mode = fromMode(in.GetMode())
+	out.Permits = in.GetPermits()
+	out.Of = in.GetOf()
+	if list := in.GetAnd(); len(list) > 0 {
+		out.And = make([]engine.LockRequest, len(list))
+		for i := range list {
+			out.And[i] = fromLockRequest(list[i])
+		}
+	}
+	out.Wait = engine.Waiting(in.GetWaitNs())
+	out.Priority = in.GetPriority()
+	out.Hold = time.Duration(in.GetHoldNs())
+	out.Delay = time.Duration(in.GetDelayNs())
+	out.Persistent = in.GetPersistent()
+	out.Source = sourceOf(in.GetLink())
 	return out
 }
 
@@ -389,6 +417,7 @@ func Grant(in *engine.Grant) (out *lockstepv1.Grant) {
 	out.Permits = in.Permits
 	out.Revocation = in.Revocation
 	out.Persistent = in.Persistent
+	finishGrant(out, in)
 	return out
 }
 
@@ -747,32 +776,6 @@ func fromEndSession(in *lockstepv1.EndSession) (out *engine.EndSession) {
 	}
 	out = new(engine.EndSession)
 	out.Request = fromHeader(in.GetHeader())
-	return out
-}
-
-// fromAcquire translates *lockstepv1.Acquire to *engine.Acquire.
-func fromAcquire(in *lockstepv1.Acquire) (out *engine.Acquire) {
-	if in == nil {
-		return nil
-	}
-	out = new(engine.Acquire)
-	out.Request = fromHeader(in.GetHeader())
-	out.Owner = engine.OwnerID(in.GetOwner())
-	out.Path = in.GetPath()
-	out.Mode = fromMode(in.GetMode())
-	out.Permits = in.GetPermits()
-	out.Of = in.GetOf()
-	if list := in.GetAnd(); len(list) > 0 {
-		out.And = make([]engine.LockRequest, len(list))
-		for i := range list {
-			out.And[i] = fromLockRequest(list[i])
-		}
-	}
-	out.Wait = engine.Waiting(in.GetWaitNs())
-	out.Priority = in.GetPriority()
-	out.Hold = time.Duration(in.GetHoldNs())
-	out.Delay = time.Duration(in.GetDelayNs())
-	out.Persistent = in.GetPersistent()
 	return out
 }
 

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"encoding/hex"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -22,6 +23,16 @@ import (
 //lockstep:copy toPassword(*rights.Password) *lockstepv1.Password Hash=- Revoke=-
 //lockstep:copy toAccessRule(*rights.Rule) *lockstepv1.AccessRule Rights=Verbs
 //lockstep:copy Usage(engine.Usage) *lockstepv1.Usage Locks=- RequestsPerSecond=- Busiest=-
+
+func finishGrant(m *lockstepv1.Grant, g *engine.Grant) {
+	if g.Source == nil {
+		return
+	}
+	m.Link = g.Source.Link
+	if g.Source.TraceContext != "" {
+		m.TraceId = hex.EncodeToString([]byte(g.Source.TraceContext[:engine.TraceIDBytes]))
+	}
+}
 
 func finishEvent(m *lockstepv1.Event, e *engine.Event) {
 	m.Lease = e.Client != nil && e.Client.Lease

@@ -1187,6 +1187,9 @@ type ClientFrame struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Identifies the request on this stream. It is never 0, and never used twice on a stream.
 	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The caller's span, as in the W3C header traceparent: 16 bytes of trace ID, 8 of span ID, and one of flags. Nodes ignore an
+	// invalid one. A retry may have another one.
+	TraceContext []byte `protobuf:"bytes,18,opt,name=trace_context,json=traceContext,proto3" json:"trace_context,omitempty"`
 	// Types that are valid to be assigned to Body:
 	//
 	//	*ClientFrame_OpenSession
@@ -1266,6 +1269,13 @@ func (x *ClientFrame) GetId() uint64 {
 		return x.Id
 	}
 	return 0
+}
+
+func (x *ClientFrame) GetTraceContext() []byte {
+	if x != nil {
+		return x.TraceContext
+	}
+	return nil
 }
 
 func (x *ClientFrame) GetBody() isClientFrame_Body {
@@ -3104,7 +3114,10 @@ type Acquire struct {
 	Persistent bool `protobuf:"varint,40,opt,name=persistent,proto3" json:"persistent,omitempty"`
 	// Up to 63 further locks. The request gets all of its locks or none. They are sorted by path,
 	// come after the first lock, and contain no duplicates. All other fields apply to every lock.
-	And           []*LockRequest `protobuf:"bytes,54,rep,name=and,proto3" json:"and,omitempty"`
+	And []*LockRequest `protobuf:"bytes,54,rep,name=and,proto3" json:"and,omitempty"`
+	// The address of the caller's job or trace, which listings show with the grant: an http or https URL without credentials, in at
+	// most 512 bytes of printable ASCII. A retry or a re-entry does not change it.
+	Link          string `protobuf:"bytes,55,opt,name=link,proto3" json:"link,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3221,6 +3234,13 @@ func (x *Acquire) GetAnd() []*LockRequest {
 		return x.And
 	}
 	return nil
+}
+
+func (x *Acquire) GetLink() string {
+	if x != nil {
+		return x.Link
+	}
+	return ""
 }
 
 type Granted struct {
@@ -3667,7 +3687,9 @@ type AcquireLease struct {
 	// If not empty: the value of the lock at path, until its grant ends. The mode must be exclusive.
 	Data []byte `protobuf:"bytes,12,opt,name=data,proto3" json:"data,omitempty"`
 	// Acquire only if the value of the lock at path has this version. With 0, only if the lock has no value.
-	IfVersion     *uint64 `protobuf:"varint,13,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"`
+	IfVersion *uint64 `protobuf:"varint,13,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"`
+	// As in Acquire.
+	Link          string `protobuf:"bytes,14,opt,name=link,proto3" json:"link,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3791,6 +3813,13 @@ func (x *AcquireLease) GetIfVersion() uint64 {
 		return *x.IfVersion
 	}
 	return 0
+}
+
+func (x *AcquireLease) GetLink() string {
+	if x != nil {
+		return x.Link
+	}
+	return ""
 }
 
 // ExtendLease moves the end of a lease. It never shortens a lease, and does not limit a lease that has no end. The response is Leased.
@@ -12888,9 +12917,10 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"cluster_id\x18\b \x01(\tR\tclusterId\x12=\n" +
 	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\x12\x12\n" +
 	"\x04load\x18\n" +
-	" \x01(\rR\x04load\"\xbb\x11\n" +
+	" \x01(\rR\x04load\"\xe0\x11\n" +
 	"\vClientFrame\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x12=\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
+	"\rtrace_context\x18\x12 \x01(\fR\ftraceContext\x12=\n" +
 	"\fopen_session\x18\x02 \x01(\v2\x18.lockstep.v1.OpenSessionH\x00R\vopenSession\x12=\n" +
 	"\fbind_session\x18\x03 \x01(\v2\x18.lockstep.v1.BindSessionH\x00R\vbindSession\x12J\n" +
 	"\x11take_over_session\x18\x04 \x01(\v2\x1c.lockstep.v1.TakeOverSessionH\x00R\x0ftakeOverSession\x12@\n" +
@@ -13029,7 +13059,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"EndSession\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\"9\n" +
 	"\x04Done\x121\n" +
-	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\xed\x02\n" +
+	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\x81\x03\n" +
 	"\aAcquire\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\x04R\x05owner\x12\x12\n" +
@@ -13044,7 +13074,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
 	"persistent\x18( \x01(\bR\n" +
 	"persistent\x12*\n" +
-	"\x03and\x186 \x03(\v2\x18.lockstep.v1.LockRequestR\x03and\"\xb8\x01\n" +
+	"\x03and\x186 \x03(\v2\x18.lockstep.v1.LockRequestR\x03and\x12\x12\n" +
+	"\x04link\x187 \x01(\tR\x04link\"\xb8\x01\n" +
 	"\aGranted\x12(\n" +
 	"\x05grant\x18\x01 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12$\n" +
 	"\x03and\x182 \x03(\v2\x12.lockstep.v1.GrantR\x03and\x12*\n" +
@@ -13074,7 +13105,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05owner\x18\x02 \x01(\x04R\x05owner\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x17\n" +
-	"\ahold_ns\x18\x05 \x01(\x03R\x06holdNs\"\xfd\x02\n" +
+	"\ahold_ns\x18\x05 \x01(\x03R\x06holdNs\"\x91\x03\n" +
 	"\fAcquireLease\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12\x12\n" +
@@ -13090,7 +13121,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x03and\x18\v \x03(\v2\x18.lockstep.v1.LockRequestR\x03and\x12\x12\n" +
 	"\x04data\x18\f \x01(\fR\x04data\x12\"\n" +
 	"\n" +
-	"if_version\x18\r \x01(\x04H\x00R\tifVersion\x88\x01\x01B\r\n" +
+	"if_version\x18\r \x01(\x04H\x00R\tifVersion\x88\x01\x01\x12\x12\n" +
+	"\x04link\x18\x0e \x01(\tR\x04linkB\r\n" +
 	"\v_if_version\"~\n" +
 	"\vExtendLease\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x12\n" +

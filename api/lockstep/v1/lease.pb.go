@@ -52,7 +52,10 @@ type LeaseServiceAcquireRequest struct {
 	// How long the locks stay closed after the lease has run out, in milliseconds.
 	DelayMs uint32 `protobuf:"varint,13,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
 	// A description that listings show, such as host and program. The default is the caller's User-Agent and address.
-	Label         string `protobuf:"bytes,14,opt,name=label,proto3" json:"label,omitempty"`
+	Label string `protobuf:"bytes,14,opt,name=label,proto3" json:"label,omitempty"`
+	// The address of the caller's job or trace, which listings show: an http or https URL without credentials, in at most 512 bytes
+	// of printable ASCII.
+	Link          string `protobuf:"bytes,15,opt,name=link,proto3" json:"link,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -181,6 +184,13 @@ func (x *LeaseServiceAcquireRequest) GetDelayMs() uint32 {
 func (x *LeaseServiceAcquireRequest) GetLabel() string {
 	if x != nil {
 		return x.Label
+	}
+	return ""
+}
+
+func (x *LeaseServiceAcquireRequest) GetLink() string {
+	if x != nil {
+		return x.Link
 	}
 	return ""
 }
@@ -608,7 +618,7 @@ var File_lockstep_v1_lease_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_lease_proto_rawDesc = "" +
 	"\n" +
-	"\x17lockstep/v1/lease.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\"\xc2\x03\n" +
+	"\x17lockstep/v1/lease.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\"\xd6\x03\n" +
 	"\x1aLeaseServiceAcquireRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1a\n" +
 	"\x06ttl_ms\x18\x02 \x01(\rH\x00R\x05ttlMs\x88\x01\x01\x12%\n" +
@@ -625,7 +635,8 @@ const file_lockstep_v1_lease_proto_rawDesc = "" +
 	"if_version\x18\v \x01(\x04H\x01R\tifVersion\x88\x01\x01\x12\x1a\n" +
 	"\bpriority\x18\f \x01(\rR\bpriority\x12\x19\n" +
 	"\bdelay_ms\x18\r \x01(\rR\adelayMs\x12\x14\n" +
-	"\x05label\x18\x0e \x01(\tR\x05labelB\t\n" +
+	"\x05label\x18\x0e \x01(\tR\x05label\x12\x12\n" +
+	"\x04link\x18\x0f \x01(\tR\x04linkB\t\n" +
 	"\a_ttl_msB\r\n" +
 	"\v_if_version\"\xad\x02\n" +
 	"\x1bLeaseServiceAcquireResponse\x12\x16\n" +

@@ -13,6 +13,7 @@ func (x *ClientFrame) encode(e *encoder) {
 		return
 	}
 	e.number(8, uint64(x.Id))
+	e.data(146, x.TraceContext)
 	switch body := x.Body.(type) {
 	case *ClientFrame_Acquire:
 		begin := e.begin(58)
@@ -54,6 +55,8 @@ func (x *ClientFrame) decode(d *decoder) {
 			x.Body = body
 			body.Release.decode(d)
 			d.leave(rest)
+		case 146:
+			x.TraceContext = d.data()
 		case 962:
 			rest, body := d.enter(x.Body != nil), &ClientFrame_AcquireLease{new(AcquireLease)}
 			x.Body = body
@@ -134,6 +137,7 @@ func (x *Acquire) encode(e *encoder) {
 	e.number(408, uint64(x.Of))
 	e.number(416, uint64(x.Priority))
 	e.gaveUp = e.gaveUp || x.And != nil
+	e.text(442, x.Link)
 }
 
 func (x *Acquire) decode(d *decoder) {
@@ -164,6 +168,8 @@ func (x *Acquire) decode(d *decoder) {
 			x.Of = uint32(d.number())
 		case 416:
 			x.Priority = uint32(d.number())
+		case 442:
+			x.Link = d.text()
 		default:
 			d.giveUp()
 		}
@@ -488,6 +494,7 @@ func (x *AcquireLease) encode(e *encoder) {
 	e.gaveUp = e.gaveUp || x.And != nil
 	e.data(98, x.Data)
 	e.gaveUp = e.gaveUp || x.IfVersion != nil
+	e.text(114, x.Link)
 }
 
 func (x *AcquireLease) decode(d *decoder) {
@@ -515,6 +522,8 @@ func (x *AcquireLease) decode(d *decoder) {
 			x.Priority = uint32(d.number())
 		case 98:
 			x.Data = d.data()
+		case 114:
+			x.Link = d.text()
 		default:
 			d.giveUp()
 		}

@@ -164,7 +164,9 @@ func (h *Hub) chunk(number uint64) uint64 { return number / chunkEvents % uint64
 
 func (h *Hub) at(number uint64) *engine.Event { return &h.ring[h.chunk(number)][number%chunkEvents] }
 
-func sizeOf(e *engine.Event) int { return eventBytes + len(e.Path) + len(e.Name) + valueBytes(e.Value) }
+func sizeOf(e *engine.Event) int {
+	return eventBytes + len(e.Path) + len(e.Name) + valueBytes(e.Value) + e.Source.Bytes()
+}
 
 func valueBytes(v *engine.Value) int {
 	if v == nil {

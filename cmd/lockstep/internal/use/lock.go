@@ -19,6 +19,7 @@ import (
 	"lockstep/cmd/lockstep/internal/guard"
 	"lockstep/cmd/lockstep/internal/holding"
 	"lockstep/cmd/lockstep/internal/socket"
+	"lockstep/engine"
 )
 
 const (
@@ -45,7 +46,7 @@ type lockFlags struct {
 	skip bool
 	// reentrant: run CMD at once if this process runs under the lock already. latest: give up for a newer request.
 	reentrant, latest bool
-	note              string
+	note, link        string
 	// outerUnknown: this process cannot find out whether it runs under the lock already.
 	outerUnknown bool
 	// conflictCode is the exit code if others hold the lock.
@@ -199,6 +200,8 @@ func (f *lockFlags) define(flags *pflag.FlagSet) {
 	flags.StringVar(&f.permits, "permits", "", "take permits of a counting lock, such as 1/5 for one of five")
 	flags.Uint32Var(&f.priority, "priority", 0,
 		"0 to 1000, higher is served first if the namespace's policy uses priorities (see lockstep policy)")
+	flags.StringVar(&f.link, "link", "", "http or https URL of your job or trace, which others see while you hold the lock "+
+		"(default: $"+linkVariable+", or the job's URL in a CI system)")
 	flags.BoolVar(&f.latest, "latest", false,
 		"stop waiting if a newer request of the same principal, also with --latest, asks for the same locks: only the latest deployment runs")
 }
@@ -209,6 +212,9 @@ func (f lockFlags) check() error {
 	}
 	if _, _, err := parsePermits(f.permits); err != nil && f.permits != "" {
 		return err
+	}
+	if wrong := engine.CheckLink(f.jobLink(os.Getenv)); wrong != "" {
+		return cli.Usagef("lockstep lock: --link or %s: %s", linkVariable, wrong)
 	}
 	switch {
 	case f.permits != "" && (f.shared || f.mode != ""):
@@ -343,7 +349,7 @@ func acquire(
 	if f.delay > 0 {
 		options = append(options, client.WithLockDelay(f.delay))
 	}
-	lock := session.Locks(locks, append(options, client.WithOwner(lockOwner))...)
+	lock := session.Locks(locks, append(options, client.WithOwner(lockOwner), client.WithLink(f.jobLink(os.Getenv)))...)
 	w := &waitMonitor{
 		out: out, timeout: conn.Timeout, client: c, session: session, paths: lock.Paths(),
 		quiet: (f.skip || f.once.id != "") && !isInteractive(out), latest: f.latest,

@@ -12,6 +12,9 @@ import (
 // latestMark follows the program's name in the label of a request with --latest.
 const latestMark = " --latest"
 
+// linkVariable has the default of --link.
+const linkVariable = "LOCKSTEP_LINK"
+
 // ciJobTemplates has a template for each CI system: the job's URL, and who started it. The first template whose variables are
 // all set is used.
 var ciJobTemplates = []string{
@@ -40,6 +43,19 @@ func ciJob(getenv func(string) string) string {
 		}
 	}
 	return ""
+}
+
+// jobLink returns the link for the locks, or "". It drops an invalid URL of a CI system, because the user has not asked for it.
+func (f lockFlags) jobLink(getenv func(string) string) string {
+	if given := cmp.Or(f.link, getenv(linkVariable)); given != "" {
+		return given
+	}
+	url, _, _ := strings.Cut(ciJob(getenv), " by ")
+	url = strings.ReplaceAll(url, " ", "%20") // the names of Azure's projects may have spaces
+	if engine.CheckLink(url) != "" {
+		return ""
+	}
+	return url
 }
 
 // label returns the label of the session that requests the locks: the process's label, followed by the note.

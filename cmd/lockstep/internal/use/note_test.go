@@ -43,3 +43,20 @@ func TestLabelWithANote(t *testing.T) {
 	assert.True(t, isLatest(long))
 	assert.False(t, isLatest(lockFlags{note: "not --latest"}.label("make")))
 }
+
+func TestLinkOfAJob(t *testing.T) {
+	for want, env := range map[string]map[string]string{
+		"https://gitlab/jobs/7": {"CI_JOB_URL": "https://gitlab/jobs/7", "GITLAB_USER_LOGIN": "anna"},
+		"https://github/a/b/actions/runs/7": {
+			"GITHUB_SERVER_URL": "https://github", "GITHUB_REPOSITORY": "a/b", "GITHUB_RUN_ID": "7", "GITHUB_ACTOR": "anna",
+		},
+		"http://jenkins/job/a%20b/7/": {"BUILD_URL": "http://jenkins/job/a b/7/"},
+		"https://own":                 {"BUILD_URL": "http://jenkins/", linkVariable: "https://own"},
+		"":                            {"BUILD_URL": "http://me:secret@jenkins/"},
+	} {
+		getenv := func(name string) string { return env[name] }
+		assert.Equal(t, want, lockFlags{}.jobLink(getenv))
+		assert.Equal(t, "https://flag", lockFlags{link: "https://flag"}.jobLink(getenv))
+	}
+	assert.ErrorContains(t, lockFlags{link: "javascript:alert(1)"}.check(), "--link")
+}

@@ -1,0 +1,115 @@
+package engine
+
+import (
+	"bytes"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+var (
+	goodLinks = []string{"http://ci", "HTTPS://[::1]:8080/a@b?q=<b>#c", "https://ci/" + strings.Repeat("x", MaxLinkBytes-11)}
+	badLinks  = []string{
+		"javascript:alert(1)", "javascript://ci/%0Aalert(1)", "//ci", "/job", "https:ci", "https://", "https:///job", "http://:80", " http://ci",
+		"https://me:hunter2@ci", "https://ci\\@evil", "http://ci/\n", "http://ci/\x7f", "http://ci/\u202e", "http://ci/\xff", "http\u017f://ci",
+		goodLinks[2] + "x",
+	}
+)
+
+func sourceOf(job string) *Source {
+	return &Source{Link: "https://ci/" + job, TraceContext: strings.Repeat(job[:1], TraceContextBytes)}
+}
+
+// withSources returns an engine in which a lease with a source holds /a, and another one waits for /a and /b.
+func withSources() *Engine {
+	e := withLeases()
+	holder, waiter := leaseOf(10, "/a"), leaseOf(11, "/a", LockRequest{Path: "/b", Mode: Shared})
+	holder.Source, waiter.Source = sourceOf("holder"), sourceOf("waiter")
+	applyAfter(e, 0, holder, waiter)
+	return e
+}
+
+func TestOnlyWebAddressesAreLinks(t *testing.T) {
+	for _, link := range goodLinks {
+		assert.Empty(t, CheckLink(link))
+	}
+	for _, link := range badLinks {
+		c := leaseOf(10, "/a")
+		c.Source = &Source{Link: link}
+		refusal, refused := applyAfter(withLeases(), 0, c)[0].(*Refused)
+		require.True(t, refused, "%q", link)
+		assert.Contains(t, refusal.Detail, "the link")
+		assert.NotContains(t, refusal.Detail, "hunter2")
+	}
+}
+
+func FuzzCheckLink(f *testing.F) {
+	for _, link := range append(goodLinks, badLinks...) {
+		f.Add(link)
+	}
+	f.Fuzz(func(t *testing.T, link string) {
+		if u, err := url.Parse(link); CheckLink(link) == "" && link != "" && err == nil {
+			require.Contains(t, []string{"http", "https"}, u.Scheme)
+			require.NotEmpty(t, u.Host)
+			require.Nil(t, u.User)
+		}
+	})
+}
+
+func TestSourceStaysWithItsRequest(t *testing.T) {
+	e := withSources()
+	// do takes each command through the log's encoding, and the state through a snapshot.
+	do := func(c Command) Result {
+		batch, err := DecodeBatch(AppendBatch(nil, Batch{Commands: []Command{c}}))
+		require.NoError(t, err)
+		result := applyAfter(e, time.Millisecond, batch.Commands...)[0]
+		require.NoError(t, e.CheckInvariants())
+		restored, err := Restore(bytes.NewReader(snapshot(t, e)), Config{})
+		require.NoError(t, err)
+		require.Equal(t, e.Digest(), restored.Digest())
+		e = restored
+		return result
+	}
+	holder := func(path string) Grant {
+		l, _ := e.Lock(path)
+		return l.Holders[0]
+	}
+	id := do(openOf(1)).(*Opened).Session
+	request := func(n uint64) Request { return Request{Session: id, Incarnation: 1, Sequence: n} }
+	acquire := &Acquire{Request: request(1), Owner: 1, Path: "/a", Mode: Shared, Wait: WaitForever, Persistent: true, Source: sourceOf("own")}
+	queued := do(acquire).(*Queued)
+	acquire.Source = sourceOf("retry")
+	assert.Equal(t, queued, do(acquire))
+	assert.IsType(t, &Leased{}, do(leaseOf(10, "/a")), "a retry without a source")
+	assert.Equal(t, []Grant{holder("/a")}, e.SourcesInTheWay(queued.Waiter))
+	assert.Equal(t, sourceOf("holder"), e.Explain("/a", 1)[0].By[0].Holder.Source)
+
+	do(&ReleaseLease{SecretHash: hashOf(10), Principal: "p"})
+	assert.Equal(t, sourceOf("waiter"), holder("/b").Source)
+	do(&ReleaseLease{SecretHash: hashOf(11), Principal: "p"})
+	assert.IsType(t, &Granted{}, do(&Convert{Request: request(2), Owner: 1, Path: "/a", Token: holder("/a").Token, Mode: Exclusive}))
+	do(&EndSession{Request: request(3)})
+	assert.Zero(t, holder("/a").Session)
+	assert.Equal(t, sourceOf("own"), holder("/a").Source)
+}
+
+func TestSourcesAreChargedAndBounded(t *testing.T) {
+	plain, linked := withLeases(), withLeases()
+	add := func(n int, m Mode) (extra int) {
+		c := leaseOf(10+n, "/a")
+		c.Mode = m
+		applyAfter(plain, 0, c)
+		c.Source = sourceOf("job")
+		applyAfter(linked, 0, c)
+		return linked.UsageOf("p").Memory - plain.UsageOf("p").Memory
+	}
+	each := memoryOfSource + len("https://ci/job") + TraceContextBytes
+	for n := 1; n <= MaxSources+1; n++ {
+		require.Equal(t, min(n, MaxSources)*each, add(n, Shared))
+	}
+	assert.Equal(t, (MaxSources+1)*each, add(0, Exclusive), "a waiter")
+}
