@@ -29,7 +29,7 @@ func (b adminBackend) Backup(ctx context.Context, w io.Writer) error {
 		var errs []error
 		fatal := true
 		for i := range nodes { // the leader is the first candidate, and the last choice
-			err := c.backup(ctx, nodes[(i+1)%len(nodes)], to)
+			err := c.backup(ctx, nodes[(i+1)%len(nodes)], new(lockstepv1.BackupRequest), to)
 			switch {
 			case err == nil:
 				return nil
@@ -53,6 +53,17 @@ func (b adminBackend) Backup(ctx context.Context, w io.Writer) error {
 	}
 }
 
+// Report implements admin.Client.Report.
+func (b adminBackend) Report(ctx context.Context, endpoint string, w io.Writer) error {
+	to := &countingWriter{to: w}
+	switch err := b.client.backup(ctx, endpoint, &lockstepv1.BackupRequest{Report: true}, to); {
+	case err == nil, to.err != nil:
+		return to.err
+	default:
+		return withOp("report", "", err)
+	}
+}
+
 // countingWriter counts what it passes on, and keeps the first error.
 type countingWriter struct {
 	to      io.Writer
@@ -69,8 +80,8 @@ func (w *countingWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// backup copies the backup of one node to w.
-func (c *Client) backup(ctx context.Context, address string, w io.Writer) error {
+// backup copies the backup or the bug report of one node to w.
+func (c *Client) backup(ctx context.Context, address string, request *lockstepv1.BackupRequest, w io.Writer) error {
 	n, err := c.links[0].openWithRetry(ctx, address, false /* ignoreEpoch */)
 	if err != nil {
 		return err
@@ -82,7 +93,7 @@ func (c *Client) backup(ctx context.Context, address string, w io.Writer) error 
 	if err != nil {
 		return err
 	}
-	if err := ch.out.TryEnqueueMessage(&lockstepv1.BackupRequest{}); err != nil {
+	if err := ch.out.TryEnqueueMessage(request); err != nil {
 		return err
 	}
 	welcome, err := ch.readWelcome()
@@ -97,7 +108,7 @@ func (c *Client) backup(ctx context.Context, address string, w io.Writer) error 
 		f := new(lockstepv1.BackupFrame)
 		err = transport.ReadMessage(ch.frames, f)
 		if err != nil {
-			err = fmt.Errorf("%s stopped sending the backup: %w", n.node(), err)
+			err = fmt.Errorf("%s stopped sending the file: %w", n.node(), err)
 			break
 		}
 		switch body := f.GetBody().(type) {

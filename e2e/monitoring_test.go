@@ -43,7 +43,7 @@ func TestMonitoring(t *testing.T) {
 		code, body := get("/metrics", token)
 		assert.Equal(t, http.StatusOK, code)
 		assert.Contains(t, body, "\nlockstep_leader 1\n")
-		assert.Contains(t, body, "\nlockstep_acquire_duration_seconds_count{namespace=\"/jobs\"} 1\n")
+		assert.Contains(t, body, "\nlockstep_acquire_duration_seconds_count{lock_namespace=\"/jobs\"} 1\n")
 		assert.Contains(t, body, "\nlockstep_peer_connected{peer=")
 	})
 

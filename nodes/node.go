@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"math/rand/v2"
 	"sync/atomic"
@@ -45,10 +46,12 @@ type Deps struct {
 	Certificates func() *lockstepv1.Certificates
 	// DiskFree, if not nil, returns the free space on the node's disk, in bytes. The node only reports it.
 	DiskFree func() (uint64, error)
-	// Observer, if not nil, receives what this node does as leader, for metrics.
+	// Observer, if not nil, receives what this node does, for metrics.
 	Observer Observer
 	// Audit, if not nil, is the node's audit log. The node does not close it.
 	Audit audit.Log
+	// Report, if not nil, writes the bug report that an operator has asked for. Calls do not overlap.
+	Report func(io.Writer) error
 	// Bug, if not nil, is called when a bug kept the node from answering a request. The node logs and counts it, and
 	// continues. Tests and the simulator fail there.
 	Bug func(what string)
@@ -154,6 +157,7 @@ func (n *Node) build() error {
 		Clocks: deps.Clocks, Logger: deps.Logger, AddCounts: deps.Observer != nil,
 		RelayBase: deps.Rand.Uint64() >> 1, Certificates: deps.Certificates, Audit: deps.Audit, Bug: deps.Bug,
 		DiskFree: deps.DiskFree, HeartbeatTimeout: cfg.HeartbeatTimeout, SplitBrain: n.splitBrain,
+		Meter: n.Meter(), Report: deps.Report,
 	})
 	if deps.Audit != nil {
 		n.replica.Subscribe(deps.Audit)

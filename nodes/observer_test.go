@@ -15,6 +15,7 @@ import (
 
 // leaderships counts what an observer is told.
 type leaderships struct {
+	nodestest.Meter
 	mu                      sync.Mutex
 	began, opened, acquired int
 	beats, expired          int

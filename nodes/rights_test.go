@@ -366,16 +366,7 @@ func TestOnlyOperatorsGetBackups(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		governed(t, c)
 		ask := func(principal, node string) *lockstepv1.BackupFrame {
-			network, _ := c.Client(principal)
-			stream, frames := nodestest.OpenStream(t, c.Connect(network, node), transport.PurposeBulk)
-			request, err := transport.AppendMessage(nil, &lockstepv1.BackupRequest{})
-			require.NoError(t, err)
-			_, err = stream.Write(request)
-			require.NoError(t, err)
-			require.NoError(t, transport.ReadMessage(frames, new(lockstepv1.Welcome)))
-			answer := new(lockstepv1.BackupFrame)
-			require.NoError(t, transport.ReadMessage(frames, answer))
-			return answer
+			return firstFrame(t, c, principal, node, new(lockstepv1.BackupRequest))
 		}
 		for _, node := range c.Names() {
 			refused := ask("stranger", node)

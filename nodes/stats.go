@@ -8,6 +8,7 @@ import (
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/group/watch"
 	"lockstep/nodes/peers"
+	"lockstep/nodes/serve"
 	"lockstep/nodes/splitbrain"
 )
 
@@ -35,6 +36,14 @@ type Stats struct {
 	Watches watch.Stats
 	// SplitBrain is empty unless the node sees a split brain.
 	SplitBrain []splitbrain.Finding
+	// Passwords lists the passwords that expire, or have expired.
+	Passwords []PasswordExpiry
+}
+
+// PasswordExpiry says when the password with a public ID expires.
+type PasswordExpiry struct {
+	ID string
+	At time.Time
 }
 
 // Stats returns the node's counters. Raft's counters are missing before Run has opened Raft.
@@ -51,8 +60,23 @@ func (n *Node) Stats() Stats {
 	if raft := n.raft.Load(); raft != nil {
 		stats.Raft = raft.Stats()
 	}
+	if list := n.server.ACL(); list != nil {
+		for _, p := range list.Passwords {
+			if p.Expires != 0 {
+				stats.Passwords = append(stats.Passwords, PasswordExpiry{p.ID, time.Unix(p.Expires, 0)})
+			}
+		}
+	}
 	return stats
 }
 
-// Replica returns the node's state for test oracles. Production code does not use it.
+// Lag asks the leader how far this node is behind. It returns within two seconds. A node that does not run has no lag.
+func (n *Node) Lag() serve.Lag {
+	if n.Healthy() != nil {
+		return serve.Lag{}
+	}
+	return n.server.Lag()
+}
+
+// Replica returns the node's state, for bug reports and test oracles.
 func (n *Node) Replica() *replica.Replica { return n.replica }

@@ -36,9 +36,10 @@ type backend interface {
 	// Session returns the session of Write.
 	Session(ctx context.Context) (*client.Session, error)
 
-	// Status and Backup open connections of their own.
+	// Status, Backup and Report open connections of their own.
 	Status(ctx context.Context, endpoint string) (*lockstepv1.Status, error)
 	Backup(ctx context.Context, w io.Writer) error
+	Report(ctx context.Context, endpoint string, w io.Writer) error
 
 	// CheckString returns an error if s cannot be sent. name says what s is.
 	CheckString(op, name, s string) error

@@ -121,6 +121,8 @@ func status(in *lockstepv1.Status) (out Status) {
 	out.DigestIndex = in.GetDigestIndex()
 	out.Uptime = time.Duration(in.GetUptimeNs())
 	out.Behind = time.Duration(in.GetBehindNs())
+	out.Lag = in.GetLag()
+	out.LagTime = time.Duration(in.GetLagNs())
 	out.CountsHidden = in.GetCountsHidden()
 	out.Backups = backups(in.GetBackups())
 	out.Clients = in.GetClients()

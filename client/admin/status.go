@@ -54,6 +54,10 @@ type Status struct {
 	// Behind is the longest time that the leader recently took to acknowledge a heartbeat. If it is
 	// long, the service lengthens TTLs. It is 0 on other nodes.
 	Behind time.Duration `json:"behind_ns,omitempty"`
+	// Lag is the number of committed entries that the node has not applied, as far as a leader has told it. LagTime is 0 while
+	// Quorum is set. Otherwise it is the time since the node last proved that it was up to date, or since it started.
+	Lag     uint64        `json:"lag,omitempty"`
+	LagTime time.Duration `json:"lag_ns,omitempty"`
 	// CountsHidden is set if Sessions, Leases, Locks, Waiters and LastToken are 0 because the caller may not read
 	// everything.
 	CountsHidden bool `json:"counts_hidden,omitempty"`

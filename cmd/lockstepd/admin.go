@@ -18,6 +18,7 @@ import (
 	"lockstep/nodes/disk"
 	"lockstep/nodes/tracing"
 	"lockstep/transport/renewal"
+	"lockstep/transport/secure"
 )
 
 // maxProfile is the longest duration of a profile in seconds.
@@ -76,6 +77,7 @@ type adminDeps struct {
 	directory *disk.Directory
 	identity  *renewal.Reloader
 	own       *adminserver.Pair
+	gate      *secure.Authenticator
 }
 
 // adminHandler serves health, status and metrics, and profiles if enabled.
@@ -85,6 +87,7 @@ func adminHandler(s *settings.Settings, d adminDeps) http.Handler {
 	mux.Handle("GET /metrics", d.measured.Handler(metrics.Deps{
 		Node: s.Node, Cluster: s.Cluster, Version: version.String(),
 		Stats: d.node.Stats, Ready: d.node.Ready, DiskFree: d.directory.Free, Certificates: d.certificates,
+		Lag: d.node.Lag, RefusedCertificates: d.gate.RefusedCertificates,
 	}))
 	if s.Admin.Pprof {
 		one := make(chan struct{}, 1)

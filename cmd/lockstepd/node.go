@@ -116,7 +116,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	if ports.admin != nil {
 		adminConfig.Access.Revoked = node.Revoked
 		server := adminserver.New(adminConfig, adminHandler(s, adminDeps{
-			node: node, recorder: recorder, measured: measured, directory: directory, identity: identity, own: own,
+			node: node, recorder: recorder, measured: measured, directory: directory, identity: identity, own: own, gate: gate,
 		}), logger)
 		go server.Serve(ports.admin)
 		defer server.Close()

@@ -33,12 +33,14 @@ type bed struct {
 	*nodestest.Cluster
 	t       *testing.T
 	servers map[string]*Server
+	meter   *nodestest.Meter
 }
 
 func inBed(t *testing.T, f func(t *testing.T, b *bed)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		b := &bed{nodestest.Start(t, nodestest.Config{}), t, map[string]*Server{}}
+		meter := new(nodestest.Meter)
+		b := &bed{nodestest.Start(t, nodestest.Config{Observer: meter.Of}), t, map[string]*Server{}, meter}
 		defer func() {
 			b.Stop()
 			for _, s := range b.servers {

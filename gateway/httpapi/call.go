@@ -34,6 +34,8 @@ type call struct {
 	sessions []session
 	// counted is set once the request has counted towards the principal's quota. Every request that gets memory counts.
 	counted bool
+	// lasts is set for a stream, and for a request that has waited for a lock. Their durations say nothing about the node.
+	lasts bool
 }
 
 type callKey struct{}

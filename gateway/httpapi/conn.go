@@ -142,7 +142,7 @@ func (cc *clientConn) identify(r *http.Request) (transport.Peer, error) {
 	}
 	peer, err := cc.node.Authenticate(ctx, user, password, cc.address)
 	if codeOf(err) == lockstepv1.Code_CODE_NOT_PERMITTED {
-		cc.Report(err)
+		cc.loginFailed(err)
 		return peer, unauthenticated(err.Error())
 	}
 	return peer, err
@@ -179,7 +179,7 @@ func (cc *clientConn) admit(peer transport.Peer) (*serve.Caller, error) {
 	admitted, err := cc.node.Admit(peer)
 	switch code := codeOf(err); {
 	case code == lockstepv1.Code_CODE_NOT_PERMITTED:
-		cc.Report(err)
+		cc.loginFailed(err)
 		return nil, unauthenticated(err.Error())
 	case err != nil && code == 0:
 		return nil, problem(lockstepv1.Code_CODE_STOPPING, "this node is not serving requests: use another one")

@@ -141,6 +141,7 @@ func (c *call) claim(ctx context.Context, request *lockstepv1.AcquireLease) (lea
 		if lease.GetWaiter() == 0 {
 			return lease, time.Duration(lease.GetTimeNs() - first.GetTimeNs()), nil
 		}
+		c.lasts = true
 		if _, err := c.ask(ctx, frameOf(&lockstepv1.AwaitLease{Secret: request.GetSecret()})); err != nil {
 			return nil, 0, err
 		}

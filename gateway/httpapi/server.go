@@ -45,6 +45,8 @@ type Node interface {
 	Authenticate(ctx context.Context, user, password, address string) (transport.Peer, error)
 	Admit(peer transport.Peer) (*serve.Caller, error)
 	Watch(ctx context.Context, caller *serve.Caller, start *lockstepv1.StartWatch, send watch.Send) error
+	// Meter may return nil.
+	Meter() serve.Meter
 }
 
 // Conn is a connection after its TLS handshake. *secure.GatewayConn implements it.
@@ -135,7 +137,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	if !s.handleCORS(w, r) {
 		return
 	}
+	arrived := s.clock.Now()
 	c, err := connOf(r).newCall(w, r)
+	defer s.measure(w, r, c, arrived)
 	if err != nil {
 		reject(w, r, err)
 		return
@@ -156,6 +160,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	if to.describes {
 		c.out.pace = func() error { return c.work(costPerDescription, func() {}) }
 	}
+	c.lasts = to.serverStreams
 	r = r.WithContext(c)
 	if !to.clientStreams {
 		r.Body = io.NopCloser(bytes.NewReader(c.body))

@@ -43,7 +43,13 @@ func (c *call) stream(ctx context.Context, request proto.Message, send sender) (
 		}
 		return c.follow(ctx, dedicated, time.Duration(m.GetKeepaliveMs())*time.Millisecond, send)
 	case *lockstepv1.BackupRequest:
-		if _, err := dedicated.Backup(send, func() { c.out.setDeadline(c.conn.clock.Now()) }); err != nil {
+		abort := func() { c.out.setDeadline(c.conn.clock.Now()) }
+		if m.GetReport() {
+			err = dedicated.Report(send, abort)
+		} else {
+			_, err = dedicated.Backup(send, abort)
+		}
+		if err != nil {
 			return err
 		}
 		return send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Done{Done: true}})

@@ -36,12 +36,13 @@ type bed struct {
 	// changes counts the ChangeKeys that the nodes have applied, and bug is what a Server has logged.
 	changes atomic.Int64
 	bug     atomic.Value
+	meter   nodestest.Meter
 }
 
 func newBed(t testing.TB, cfg nodestest.Config) *bed {
 	t.Helper()
 	b := &bed{t: t, servers: map[string]*Server{}}
-	cfg.Applied = b
+	cfg.Applied, cfg.Observer = b, b.meter.Of
 	b.Cluster = nodestest.Start(t, cfg)
 	for _, name := range b.Names() {
 		b.serve(name, Config{})
@@ -86,7 +87,7 @@ func (b *bed) serve(node string, cfg Config) {
 	if old := b.servers[node]; old != nil {
 		old.Close()
 	}
-	b.servers[node] = New(cfg, b.Node(node), b.Clocks(), slog.New(slog.NewTextHandler(b, nil)))
+	b.servers[node] = New(cfg, b.Node(node), b.Clocks(), slog.New(slog.NewTextHandler(b, &slog.HandlerOptions{Level: slog.LevelError})))
 }
 
 func (b *bed) Write(line []byte) (int, error) {

@@ -106,7 +106,9 @@ func callOf(args []string) call {
 	default:
 		return call{command: found, args: args}
 	}
-	return invalidCall(invalid)
+	refused := invalidCall(invalid)
+	refused.args = args[:1]
+	return refused
 }
 
 func invalidCall(invalid error) call {

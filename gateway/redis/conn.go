@@ -108,6 +108,7 @@ func (c *conn) closeWith(why error) {
 }
 
 func (c *conn) close() {
+	c.measure(nil, serve.Untimed) // the error that ends the connection may belong to no command
 	c.out.flush()
 	if c.closing && (len(c.in) > 0 || c.login == nil) {
 		c.drain()
@@ -194,7 +195,10 @@ func (c *conn) executeAll(in []byte) (rest []byte) {
 			}
 		}
 		for todo := calls; len(todo) > 0 && c.active(); {
-			todo = todo[c.execute(todo):]
+			began := c.server.clocks.Mono.Now()
+			n := c.execute(todo)
+			c.measure(todo[:n], c.server.clocks.Mono.Since(began))
+			todo = todo[n:]
 			c.payDebt()
 		}
 		c.payDebt() // for empty lines

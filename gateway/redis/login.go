@@ -112,6 +112,9 @@ func (c *conn) notAdmitted(refused string, err error) error {
 	p := serve.ProblemOf(err)
 	if p.GetCode() == lockstepv1.Code_CODE_NOT_PERMITTED {
 		c.socket.Report(err)
+		if meter := c.server.node.Meter(); meter != nil {
+			meter.LoginFailed(serve.ProtocolRedis)
+		}
 		c.authFailures++
 		if c.authFailures >= maxAuthFailures {
 			c.closing = true

@@ -49,9 +49,21 @@ type writer struct {
 	// written counts the bytes flushed since the last call of work.
 	written int
 	failed  error
+	// replied counts the calls of reply since conn.measure, and errors lists those with an error.
+	replied int
+	errors  []errorReply
 }
 
+// reply writes the reply to a command.
 func (w *writer) reply(r reply) {
+	if class := classify(r); class != nil {
+		w.errors = append(w.errors, errorReply{w.replied, class})
+	}
+	w.replied++
+	w.encode(r)
+}
+
+func (w *writer) encode(r reply) {
 	switch r.Kind {
 	case lua.Null:
 		w.null("$-1\r\n")
@@ -65,7 +77,9 @@ func (w *writer) reply(r reply) {
 		w.buffer = redcon.AppendError(w.buffer, r.Text)
 	case lua.Array:
 		w.buffer = redcon.AppendArray(w.buffer, len(r.Items))
-		w.replies(r.Items)
+		for i := range r.Items {
+			w.encode(r.Items[i])
+		}
 	}
 	if len(w.buffer) >= bufferSize {
 		w.flush()
@@ -93,7 +107,9 @@ func (w *writer) pairs(items ...reply) {
 		return
 	}
 	w.buffer = append(w.buffer, "%"+strconv.Itoa(len(items)/2)+"\r\n"...)
-	w.replies(items)
+	for i := range items {
+		w.encode(items[i])
+	}
 }
 
 func (w *writer) flush() {

@@ -26,6 +26,8 @@ type Node interface {
 	Authenticate(ctx context.Context, user, password, address string) (transport.Peer, error)
 	Admit(peer transport.Peer) (*serve.Caller, error)
 	Ready() error
+	// Meter may return nil. Errors are then neither counted nor logged.
+	Meter() serve.Meter
 }
 
 // Conn is a connection after its TLS handshake, if it has one. It bounds the time of a write, and the time until MarkAuthenticated.
@@ -59,6 +61,7 @@ type Server struct {
 	// shortTasks lets connections without credit run one short task at a time; see runThrottled.
 	shortTasks *share.FairSemaphore
 	links      links
+	errorLog   errorLog
 	// running is canceled when connections must stop accepting commands, and alive when their sockets must be closed.
 	running, alive context.Context //nolint:containedctx // they belong to the server, not to a request
 	stop, abort    context.CancelFunc

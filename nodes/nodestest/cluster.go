@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -261,6 +262,10 @@ func (c *Cluster) deps(m *member) nodes.Deps {
 		Rand:    rand.New(rand.NewPCG(c.rand.Uint64(), c.rand.Uint64())),
 		Logger:  logger().With("node", m.name),
 		Applied: c.cfg.Applied, Observer: observer, Audit: c.cfg.Audit, Certificates: m.certificate.Load,
+		Report: func(w io.Writer) error {
+			_, err := io.WriteString(w, m.name)
+			return err
+		},
 		Bug: func(what string) { c.t.Errorf("a bug kept node %s from answering a request: %s", m.name, what) },
 		Halt: func(reason error) {
 			c.mu.Lock()

@@ -11,7 +11,6 @@ import (
 	"lockstep/nodes/audit"
 	"lockstep/nodes/backup"
 	"lockstep/nodes/peers"
-	"lockstep/nodes/wire"
 	"lockstep/transport"
 )
 
@@ -31,11 +30,20 @@ func (s *Server) Backup(w io.Writer) (backup.Header, error) { return s.backup(w,
 // Backup is like Server.Backup. It also refuses a caller that is not an operator, and records the outcome in the audit log. The
 // writes of w must fail when the client has stopped reading, and after abort. Another goroutine calls abort, once, after ten minutes
 // or when the caller ends, and Backup waits for it. If the caller has ended already, the error wraps ErrEnded.
-func (c *Caller) Backup(w io.Writer, abort func()) (backup.Header, error) {
+func (c *Caller) Backup(w io.Writer, abort func()) (h backup.Header, err error) {
+	err = c.download(abort, func() (err error) {
+		h, err = c.server.backup(w, &c.inbox.peer)
+		return err
+	})
+	return h, err
+}
+
+// download runs send, and calls abort if that takes too long or the caller ends.
+func (c *Caller) download(abort func(), send func() error) error {
 	ctx, cancel := c.Context(context.Background())
 	defer cancel()
 	if ctx.Err() != nil {
-		return backup.Header{}, context.Cause(ctx)
+		return context.Cause(ctx)
 	}
 	aborted := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
@@ -48,7 +56,23 @@ func (c *Caller) Backup(w io.Writer, abort func()) (backup.Header, error) {
 		}
 	}()
 	defer c.server.clocks.Mono.AfterFunc(backupTimeout, cancel).Stop()
-	return c.server.backup(w, &c.inbox.peer)
+	return send()
+}
+
+// requireOperator returns a *ProblemError, and records the refusal, unless the client is an operator.
+func (s *Server) requireOperator(client *transport.Peer, because string) error {
+	refused := s.Revoked(*client) // the node may have learned of it just now, and ends the client only a moment later
+	if !s.operators.Operator(client.Principal) {
+		refused = fmt.Sprintf("%q is not an operator of this cluster, and %s: ask an operator", client.Principal, because)
+	}
+	if refused == "" {
+		return nil
+	}
+	s.note(audit.Record{
+		Action: audit.Refused, Principal: client.Principal, Host: client.Address, Reason: refused,
+		Address: client.Address, Credential: client.Serial,
+	})
+	return notPermitted(refused)
 }
 
 // backup writes a backup for a client, or for the node if that is nil. It checks the client's rights when this node has
@@ -61,16 +85,8 @@ func (s *Server) backup(w io.Writer, client *transport.Peer) (backup.Header, err
 		return backup.Header{}, &ProblemError{stale}
 	}
 	if client != nil {
-		refused := s.Revoked(*client) // the node may have learned of it just now, and ends the client only a moment later
-		if !s.operators.Operator(client.Principal) {
-			refused = fmt.Sprintf("%q is not an operator of this cluster, and a backup contains everything: ask an operator", client.Principal)
-		}
-		if refused != "" {
-			s.note(audit.Record{
-				Action: audit.Refused, Principal: client.Principal, Host: client.Address, Reason: refused,
-				Address: client.Address, Credential: client.Serial,
-			})
-			return backup.Header{}, &ProblemError{wire.Problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", refused)}
+		if err := s.requireOperator(client, "a backup contains everything"); err != nil {
+			return backup.Header{}, err
 		}
 	}
 	select { // after the access check, so that others cannot block an operator's backup
@@ -99,16 +115,17 @@ func (s *Server) backup(w io.Writer, client *transport.Peer) (backup.Header, err
 	return h, backup.Write(w, h, backup.Throttled(view, s.clocks.Mono))
 }
 
-// serveBackup sends a backup to a client.
+// serveBackup sends a backup or a bug report to a client.
 func (s *Server) serveBackup(_ context.Context, in *peers.Inbound) {
 	timer := s.clocks.Mono.AfterFunc(backupTimeout, in.Stream.Reset)
 	defer timer.Stop()
-	if err := transport.ReadMessage(in.Frames, new(lockstepv1.BackupRequest)); err != nil {
+	request := new(lockstepv1.BackupRequest)
+	if err := transport.ReadMessage(in.Frames, request); err != nil {
 		in.Stream.Reset()
 		return
 	}
 	to := &backupStream{out: deadlineWriter{in.Stream, s.clocks.Mono}}
-	h, err := s.backup(to, &in.Peer)
+	err := s.sendFile(request, to, &in.Peer)
 	switch refused := new(ProblemError); {
 	case errors.As(err, &refused):
 		to.send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Problem{Problem: refused.Problem}})
@@ -116,12 +133,22 @@ func (s *Server) serveBackup(_ context.Context, in *peers.Inbound) {
 		in.Stream.Reset()
 		return
 	default:
-		s.logger.Info("sent a backup", "principal", in.Peer.Principal, "index", h.Index, "locks", h.Locks, "bytes", to.bytes)
 		to.send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Done{Done: true}})
 	}
 	if to.err != nil || in.Stream.CloseWrite() != nil {
 		in.Stream.Reset()
 	}
+}
+
+func (s *Server) sendFile(request *lockstepv1.BackupRequest, to *backupStream, client *transport.Peer) error {
+	if request.GetReport() {
+		return s.sendReport(to, client)
+	}
+	h, err := s.backup(to, client)
+	if err == nil && to.err == nil {
+		s.logger.Info("sent a backup", "principal", client.Principal, "index", h.Index, "locks", h.Locks, "bytes", to.bytes)
+	}
+	return err
 }
 
 // backupStream sends what is written to it in frames.

@@ -23,6 +23,8 @@ type Caller struct {
 	purpose transport.Purpose
 	// inbox is the sink of a caller from Admit. It is nil for a stream.
 	inbox *inbox
+	// metered is the sink of a stream whose requests are measured, and otherwise nil.
+	metered *meteredSink
 	// Only the goroutine in submit uses the next four fields.
 	//
 	// relay is the stream to the leader. It is nil until needed.

@@ -22,6 +22,8 @@ type freshness struct {
 	mu    sync.Mutex
 	since instant // zero: no proof yet
 	index uint64
+	// committed is the highest read index that a leader has reported, whether this node has reached it or not.
+	committed uint64
 	// recovered is set once the node has the state that it had before its restart.
 	recovered atomic.Bool
 }
@@ -225,6 +227,7 @@ func (s *Server) readIndex(done func(index uint64, problem *lockstepv1.Problem))
 	s.asker.Ask(node, q, func(r *lockstepv1.PeerReply) {
 		switch b := r.GetBody().(type) {
 		case *lockstepv1.PeerReply_ReadIndex:
+			s.fresh.noteCommitted(b.ReadIndex.GetIndex())
 			done(b.ReadIndex.GetIndex(), nil)
 		case *lockstepv1.PeerReply_Problem:
 			done(0, b.Problem)

@@ -32,10 +32,15 @@ func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
 	out := streamSink{in.Writers.NewWriter(deadlineWriter{in.Stream, s.clocks.Mono}, bytes, unread(in.Account)), in.Stream}
 	c := s.newCaller(s.enter(ctx, in), out)
 	c.purpose, c.reads = in.Stream.Purpose(), make(chan struct{}, reads)
+	if s.meter != nil && !c.conn.relay && c.purpose == transport.PurposeOps {
+		c.metered = &meteredSink{sink: out, server: s}
+		c.out = c.metered
+	}
 	ctx, gone := context.WithCancel(ctx)
 	in.Next = func() bool {
 		err := c.handleNext(ctx, in.Frames)
 		if err != nil {
+			c.metered.abandon(OutcomeCancelled)
 			c.leave()
 			out.finish(ctx, err)
 			gone() // drops this stream's commands that are still queued

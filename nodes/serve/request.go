@@ -53,6 +53,7 @@ func (c *Caller) submit(ctx context.Context, f *lockstepv1.ClientFrame, payload 
 	now := c.server.clocks.Mono.Now()
 	if q.row.cost != heartbeatQuota {
 		c.countRequest(now)
+		c.metered.begin(f, now)
 	}
 	if q.precheck() && q.route(payload) && !q.endIfRevoked() && q.authorize(now) {
 		q.start()

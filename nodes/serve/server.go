@@ -2,6 +2,7 @@ package serve
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -69,7 +70,7 @@ type Asker interface {
 	Ask(node string, q *lockstepv1.PeerRequest, reply peerrpc.Reply)
 }
 
-// Deps holds the dependencies of a Server. All fields except Certificates, DiskFree and Audit are required.
+// Deps holds the dependencies of a Server. A field is required unless its comment allows nil.
 type Deps struct {
 	Identity Identity
 	Limits   engine.Limits
@@ -81,7 +82,7 @@ type Deps struct {
 	Operators Operators
 	Clocks    clocks.Clocks
 	Logger    *slog.Logger
-	// AddCounts adds the numbers of clients and requests to the status.
+	// AddCounts adds the numbers of clients and requests, and the lag, to the status.
 	AddCounts bool
 	// RelayBase is the first number for this node's client connections. It is random, so that a
 	// restarted node does not reuse the numbers known to other nodes.
@@ -95,6 +96,10 @@ type Deps struct {
 	SplitBrain *splitbrain.Monitor
 	// Audit is this node's audit log, or nil if it keeps none.
 	Audit audit.Log
+	// Meter, if not nil, counts the requests on streams.
+	Meter Meter
+	// Report, if not nil, writes the node's bug report.
+	Report func(io.Writer) error
 	// Bug, if not nil, is called when a request could not be answered because of a bug. Tests use it to fail.
 	Bug func(what string)
 }
@@ -148,6 +153,10 @@ type Server struct {
 	proofs     proofs
 	// backupLock is held while the node writes a backup.
 	backupLock chan struct{}
+	// report and meter may be nil. reporting is set while a client receives a report.
+	report    func(io.Writer) error
+	reporting atomic.Bool
+	meter     Meter
 	// backups is the state of the node's scheduled backups. nil means that there are none.
 	backups atomic.Pointer[lockstepv1.ScheduledBackups]
 
@@ -173,6 +182,7 @@ func New(deps Deps) *Server {
 		diskFree: deps.DiskFree, heartbeatTimeout: deps.HeartbeatTimeout, splitBrain: deps.SplitBrain,
 		relays: map[*relay]struct{}{}, changed: make(chan struct{}),
 		largeSlots: share.NewFairSemaphore(maxConcurrentLarge()), backupLock: make(chan struct{}, 1), bug: deps.Bug,
+		report: deps.Report, meter: deps.Meter,
 	}
 	s.conns = conns{open: map[connKey]*conn{}, next: deps.RelayBase}
 	s.pushes = pushes{receivers: map[engine.SessionID]*receiver{}}

@@ -60,6 +60,9 @@ func (s *Server) Status() *lockstepv1.Status {
 	s.describeHealth(st)
 	since, _ := s.fresh.last()
 	st.Quorum = !since.mono.IsZero() && s.since(since) <= proofTimeout+time.Second
+	if s.counted {
+		s.describeLag(st)
+	}
 	clocks := s.replica.Clocks()
 	s.replica.Read(func(e *engine.Engine) {
 		if at := clocks.At(e.Time()); !at.IsZero() {

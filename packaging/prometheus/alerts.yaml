@@ -151,13 +151,13 @@ groups:
           runbook: docs/repair.md#alerts
       - alert: LockstepWaitsTimeOut
         expr: |
-          sum by (job, namespace) (rate(lockstep_waits_failed_total{reason="wait_timed_out"}[10m]))
-            / sum by (job, namespace) (rate(lockstep_acquire_duration_seconds_count[10m])) > 0.1
+          sum by (job, lock_namespace) (rate(lockstep_waits_failed_total{reason="wait_timed_out"}[10m]))
+            / sum by (job, lock_namespace) (rate(lockstep_acquire_duration_seconds_count[10m])) > 0.1
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: 'Many requests for locks in {{ $labels.namespace }} time out'
+          summary: 'Many requests for locks in {{ $labels.lock_namespace }} time out'
           description: 'At least one request times out for every ten grants. Locks are held too long, or by too many.'
           runbook: docs/repair.md#alerts
       - alert: LockstepManyWaiters

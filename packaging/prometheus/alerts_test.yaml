@@ -41,9 +41,9 @@ tests:
         values: 21600x1500
       - series: 'lockstep_sessions_ended_total{job="lockstep",instance="n1",reason="expired"}'
         values: 0+0.5x1500
-      - series: 'lockstep_waits_failed_total{job="lockstep",instance="n1",namespace="/a",reason="wait_timed_out"}'
+      - series: 'lockstep_waits_failed_total{job="lockstep",instance="n1",lock_namespace="/a",reason="wait_timed_out"}'
         values: 0+12x1500
-      - series: 'lockstep_acquire_duration_seconds_count{job="lockstep",instance="n1",namespace="/a"}'
+      - series: 'lockstep_acquire_duration_seconds_count{job="lockstep",instance="n1",lock_namespace="/a"}'
         values: 0+600x1500
       - series: 'lockstep_waiters{job="lockstep",instance="n1"}'
         values: 300x1500
@@ -93,9 +93,9 @@ tests:
         values: 50e9x9 5e8x0
       - series: 'lockstep_certificate_expiry_timestamp_seconds{job="lockstep",instance="n1",certificate="node"}'
         values: 34560000x9 86400x0
-      - series: 'lockstep_waits_failed_total{job="lockstep",instance="n1",namespace="/a",reason="wait_timed_out"}'
+      - series: 'lockstep_waits_failed_total{job="lockstep",instance="n1",lock_namespace="/a",reason="wait_timed_out"}'
         values: 0x9 1000x0
-      - series: 'lockstep_acquire_duration_seconds_count{job="lockstep",instance="n1",namespace="/a"}'
+      - series: 'lockstep_acquire_duration_seconds_count{job="lockstep",instance="n1",lock_namespace="/a"}'
         values: 0+20x10
       - series: 'lockstep_waiters{job="lockstep",instance="n1"}'
         values: 30x9 5000x0
@@ -311,9 +311,9 @@ tests:
   - name: requests time out
     interval: 1m
     input_series:
-      - series: 'lockstep_waits_failed_total{job="lockstep",instance="n1",namespace="/a",reason="wait_timed_out"}'
+      - series: 'lockstep_waits_failed_total{job="lockstep",instance="n1",lock_namespace="/a",reason="wait_timed_out"}'
         values: 0+10x40
-      - series: 'lockstep_acquire_duration_seconds_count{job="lockstep",instance="n1",namespace="/a"}'
+      - series: 'lockstep_acquire_duration_seconds_count{job="lockstep",instance="n1",lock_namespace="/a"}'
         values: 0+20x40
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})

@@ -36,6 +36,8 @@ type Authenticator struct {
 	outdated   outdated
 	handshakes handshakes
 	gateway    atomic.Pointer[func(*GatewayConn)]
+	// refusedCertificates counts the calls of Report.
+	refusedCertificates atomic.Uint64
 
 	mu    sync.Mutex
 	conns map[transport.Conn]*Verified
@@ -123,8 +125,12 @@ func (auth *Authenticator) Report(remote net.Addr, why error) {
 	auth.handshakes.mu.Lock()
 	auth.handshakes.unfinished.add(HostOf(remote), auth.deps.Clock.Now())
 	auth.handshakes.mu.Unlock()
+	auth.refusedCertificates.Add(1)
 	auth.logRefusal(remote, why)
 }
+
+// RefusedCertificates returns how often the certificate of a dialer was refused.
+func (auth *Authenticator) RefusedCertificates() uint64 { return auth.refusedCertificates.Load() }
 
 func (auth *Authenticator) logRefusal(remote net.Addr, why error) {
 	auth.refusals.note(remote, why)

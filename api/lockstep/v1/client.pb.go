@@ -10109,8 +10109,11 @@ type Status struct {
 	Leases uint64 `protobuf:"varint,112,opt,name=leases,proto3" json:"leases,omitempty"`
 	// How long the node's disk takes for its current write, or took for a slow one in the last minute.
 	SlowWriteNs int64 `protobuf:"varint,113,opt,name=slow_write_ns,json=slowWriteNs,proto3" json:"slow_write_ns,omitempty"`
-	// How many entries the node knows to be committed, and has not applied yet.
+	// How many entries the node knows to be committed, and has not applied yet. It asks the leader, so this includes entries that it has
+	// not received. A node that is cut off cannot count them: see lag_ns.
 	Lag uint64 `protobuf:"varint,114,opt,name=lag,proto3" json:"lag,omitempty"`
+	// 0 while quorum is set. Otherwise the time since the node last proved that it was up to date, or since it started.
+	LagNs int64 `protobuf:"varint,119,opt,name=lag_ns,json=lagNs,proto3" json:"lag_ns,omitempty"`
 	// Empty unless the node sees a split brain.
 	SplitBrain    []*SplitBrain `protobuf:"bytes,120,rep,name=split_brain,json=splitBrain,proto3" json:"split_brain,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -10409,6 +10412,13 @@ func (x *Status) GetSlowWriteNs() int64 {
 func (x *Status) GetLag() uint64 {
 	if x != nil {
 		return x.Lag
+	}
+	return 0
+}
+
+func (x *Status) GetLagNs() int64 {
+	if x != nil {
+		return x.LagNs
 	}
 	return 0
 }
@@ -10792,7 +10802,9 @@ func (x *ScheduledBackups) GetFailures() uint64 {
 // BackupRequest asks a node for a backup. It is the only frame that the client sends on its stream. The
 // node sends the file in order, in frames with data, and then a frame with done.
 type BackupRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Send the node's bug report instead: a ZIP file without secrets. It needs no quorum.
+	Report        bool `protobuf:"varint,1,opt,name=report,proto3" json:"report,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10825,6 +10837,13 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+}
+
+func (x *BackupRequest) GetReport() bool {
+	if x != nil {
+		return x.Report
+	}
+	return false
 }
 
 type BackupFrame struct {
@@ -13658,7 +13677,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\bcritical\x18\x01 \x01(\bR\bcritical\x12\x12\n" +
 	"\x04what\x18\x02 \x01(\tR\x04what\x12\x16\n" +
 	"\x06remedy\x18\x03 \x01(\tR\x06remedy\"\v\n" +
-	"\tGetStatus\"\x99\n" +
+	"\tGetStatus\"\xb0\n" +
 	"\n" +
 	"\x06Status\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
@@ -13703,7 +13722,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"logClockNs\x12\x16\n" +
 	"\x06leases\x18p \x01(\x04R\x06leases\x12\"\n" +
 	"\rslow_write_ns\x18q \x01(\x03R\vslowWriteNs\x12\x10\n" +
-	"\x03lag\x18r \x01(\x04R\x03lag\x128\n" +
+	"\x03lag\x18r \x01(\x04R\x03lag\x12\x15\n" +
+	"\x06lag_ns\x18w \x01(\x03R\x05lagNs\x128\n" +
 	"\vsplit_brain\x18x \x03(\v2\x17.lockstep.v1.SplitBrainR\n" +
 	"splitBrainB\f\n" +
 	"\n" +
@@ -13736,8 +13756,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
 	"last_bytes\x18\x05 \x01(\x04R\tlastBytes\x12\x18\n" +
 	"\aproblem\x18\x06 \x01(\tR\aproblem\x12\x1a\n" +
-	"\bfailures\x18\a \x01(\x04R\bfailures\"\x0f\n" +
-	"\rBackupRequest\"s\n" +
+	"\bfailures\x18\a \x01(\x04R\bfailures\"'\n" +
+	"\rBackupRequest\x12\x16\n" +
+	"\x06report\x18\x01 \x01(\bR\x06report\"s\n" +
 	"\vBackupFrame\x12\x14\n" +
 	"\x04data\x18\x01 \x01(\fH\x00R\x04data\x12\x14\n" +
 	"\x04done\x18\x02 \x01(\bH\x00R\x04done\x120\n" +

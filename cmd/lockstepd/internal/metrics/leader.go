@@ -29,9 +29,6 @@ type leaderMetrics struct {
 
 var _ nodes.Observer = (*Metrics)(nil)
 
-// long has the buckets for durations that people and jobs cause: 1 ms to 4.7 h.
-var long = prometheus.ExponentialBuckets(0.001, 4, 13)
-
 func newLed(m *Metrics) leaderMetrics {
 	sessions := m.counter("lockstep_sessions_ended_total", "sessions that ended, by reason: `ended` by their client, or `expired`", "reason")
 	l := leaderMetrics{
@@ -54,15 +51,15 @@ func newLed(m *Metrics) leaderMetrics {
 			engine.EventSessionEnded:   sessions.WithLabelValues("ended"),
 		},
 		acquired: m.histogram("lockstep_acquire_duration_seconds",
-			"time from the request for a lock until the grant", long, "namespace"),
+			"time from the request for a lock until the grant", long, namespaceLabel),
 		held: m.histogram("lockstep_hold_duration_seconds",
-			"time from the grant of a lock, or its last conversion, until it ended", long, "namespace"),
+			"time from the grant of a lock, or its last conversion, until it ended", long, namespaceLabel),
 		queued: m.histogram("lockstep_queue_length",
-			"length of a lock's queue, seen by each request that had to wait in it", prometheus.ExponentialBuckets(1, 4, 8), "namespace"),
+			"length of a lock's queue, seen by each request that had to wait in it", prometheus.ExponentialBuckets(1, 2, 15), namespaceLabel),
 		waitsFailed: m.counter("lockstep_waits_failed_total",
-			"waits that ended without a grant, such as `wait_timed_out`", "namespace", "reason"),
+			"waits that ended without a grant, such as `wait_timed_out`", namespaceLabel, "reason"),
 		grantsEnded: m.counter("lockstep_grants_ended_total",
-			"grants that ended, such as `released` or `session_expired`", "namespace", "reason"),
+			"grants that ended, such as `released` or `session_expired`", namespaceLabel, "reason"),
 		leasesEnded: countsOf(m.counter("lockstep_lease_grants_ended_total",
 			"grants of leases that ended: `released`, `hold_ended` after the TTL, `abandoned` or `broken`", "reason"), label[engine.EndReason]),
 		namespaces: map[string]*namespace{},

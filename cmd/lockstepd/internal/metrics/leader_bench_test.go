@@ -8,6 +8,7 @@ import (
 	"lockstep/engine"
 	"lockstep/nodes"
 	"lockstep/nodes/group/replica"
+	"lockstep/nodes/serve"
 )
 
 // BenchmarkLed measures what the metrics cost the leader for each acquire and release.
@@ -38,6 +39,7 @@ func BenchmarkScrape(b *testing.B) {
 	}
 	handler := m.Handler(Deps{
 		Stats: func() nodes.Stats { return nodes.Stats{} }, Ready: func() error { return nil },
+		Lag: func() serve.Lag { return serve.Lag{} }, RefusedCertificates: func() uint64 { return 0 },
 		DiskFree: func() (uint64, error) { return 0, nil }, Certificates: func() []Certificate { return nil },
 	})
 	for b.Loop() {

@@ -11,6 +11,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes"
+	"lockstep/nodes/serve"
 )
 
 const (
@@ -33,6 +34,10 @@ type Deps struct {
 	// Stats returns the node's counters. Ready returns nil while the node can serve clients.
 	Stats func() nodes.Stats
 	Ready func() error
+	// Lag asks the leader how far the node is behind.
+	Lag func() serve.Lag
+	// RefusedCertificates returns how many dialers were refused for their certificates.
+	RefusedCertificates func() uint64
 	// DiskFree returns how many bytes can still be written to the file system of the data directory.
 	DiskFree func() (uint64, error)
 	// Certificates returns the certificates in use.
@@ -46,6 +51,7 @@ type Metrics struct {
 	described []Description
 
 	led        leaderMetrics
+	requests   *requestMetrics
 	heartbeats prometheus.Observer
 	expiries   prometheus.Observer
 	logWrites  prometheus.Observer
@@ -58,7 +64,7 @@ type Metrics struct {
 // Log.
 func New() *Metrics {
 	m := &Metrics{registry: prometheus.NewRegistry()}
-	m.led = newLed(m)
+	m.led, m.requests = newLed(m), newRequests(m)
 	m.heartbeats = m.histogram("lockstep_heartbeat_duration_seconds",
 		"time the leader took to acknowledge a heartbeat", fast).WithLabelValues()
 	m.expiries = m.histogram("lockstep_expiry_lag_seconds",
@@ -86,9 +92,6 @@ func (m *Metrics) Expiry(late time.Duration) { m.expiries.Observe(late.Seconds()
 
 // Backups sets what the metrics say about scheduled backups. state must not be changed afterwards.
 func (m *Metrics) Backups(state *lockstepv1.ScheduledBackups) { m.backups.Store(state) }
-
-// fast has the buckets for durations of a healthy node's work: 0.1 ms to 6.5 s.
-var fast = prometheus.ExponentialBuckets(0.0001, 4, 9)
 
 func (m *Metrics) describe(name string, kind Kind, help string, labels []string) {
 	m.described = append(m.described, Description{Name: name, Kind: kind, Help: help, Labels: labels})

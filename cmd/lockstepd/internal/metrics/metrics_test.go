@@ -32,9 +32,10 @@ import (
 func scrape(t *testing.T, m *Metrics, node *nodes.Node) map[string]float64 {
 	t.Helper()
 	handler := m.Handler(Deps{
-		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Ready: node.Ready,
-		DiskFree:     func() (uint64, error) { return 4 << 30, nil },
-		Certificates: func() []Certificate { return []Certificate{{"node", time.Unix(2e9, 0)}} },
+		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Ready: node.Ready, Lag: node.Lag,
+		RefusedCertificates: func() uint64 { return 7 },
+		DiskFree:            func() (uint64, error) { return 4 << 30, nil },
+		Certificates:        func() []Certificate { return []Certificate{{"node", time.Unix(2e9, 0)}} },
 	})
 	w := httptest.NewRecorder()
 	handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
@@ -76,20 +77,23 @@ func TestMetricsOfALeader(t *testing.T) {
 
 		s := scrape(t, m, c.Node("n1"))
 		for series, want := range map[string]float64{
-			`lockstep_acquire_duration_seconds_count{namespace="/jobs"}`:               2,
-			`lockstep_queue_length_count{namespace="/jobs"}`:                           2,
-			`lockstep_hold_duration_seconds_count{namespace="/jobs"}`:                  1,
-			`lockstep_waits_failed_total{namespace="/jobs",reason="wait_timed_out"}`:   1,
-			`lockstep_grants_ended_total{namespace="/jobs",reason="released"}`:         1,
-			`lockstep_certificate_expiry_timestamp_seconds{certificate="node"}`:        2e9,
-			`lockstep_client_connections{route="direct"}`:                              2,
-			`lockstep_leaderships_total`:                                               1,
-			`lockstep_sessions_opened_total`:                                           2,
-			`lockstep_sessions`:                                                        2,
-			`lockstep_grants`:                                                          1,
-			`lockstep_leader`:                                                          1,
-			`lockstep_ready`:                                                           1,
-			`lockstep_disk_free_bytes`:                                                 4 << 30,
+			`lockstep_acquire_duration_seconds_count{lock_namespace="/jobs"}`:             2,
+			`lockstep_queue_length_count{lock_namespace="/jobs"}`:                         2,
+			`lockstep_hold_duration_seconds_count{lock_namespace="/jobs"}`:                1,
+			`lockstep_waits_failed_total{lock_namespace="/jobs",reason="wait_timed_out"}`: 1,
+			`lockstep_grants_ended_total{lock_namespace="/jobs",reason="released"}`:       1,
+			`lockstep_certificate_expiry_timestamp_seconds{certificate="node"}`:           2e9,
+			`lockstep_client_connections{route="direct"}`:                                 2,
+			`lockstep_failed_logins_total{protocol="tls"}`:                                7,
+			`lockstep_requests_total{outcome="failed",protocol="redis"}`:                  0,
+			`lockstep_lag_entries`:           0,
+			`lockstep_leaderships_total`:     1,
+			`lockstep_sessions_opened_total`: 2,
+			`lockstep_sessions`:              2,
+			`lockstep_grants`:                1,
+			`lockstep_leader`:                1,
+			`lockstep_ready`:                 1,
+			`lockstep_disk_free_bytes`:       4 << 30,
 			`lockstep_build_info{go_version="` + runtime.Version() + `",version="v1"}`: 1,
 			`lockstep_rejected_tokens_total{command="release"}`:                        0,
 		} {
@@ -97,12 +101,13 @@ func TestMetricsOfALeader(t *testing.T) {
 			assert.True(t, served, "%s is missing", series)
 			assert.InDelta(t, want, got, 0, series)
 		}
-		assert.InDelta(t, 10, s[`lockstep_acquire_duration_seconds_sum{namespace="/jobs"}`], 0.1, "the second holder waited")
-		assert.InDelta(t, 12, s[`lockstep_hold_duration_seconds_sum{namespace="/jobs"}`], 0.1)
+		assert.InDelta(t, 10, s[`lockstep_acquire_duration_seconds_sum{lock_namespace="/jobs"}`], 0.1, "the second holder waited")
+		assert.InDelta(t, 12, s[`lockstep_hold_duration_seconds_sum{lock_namespace="/jobs"}`], 0.1)
 		assert.Positive(t, s["lockstep_heartbeat_duration_seconds_count"])
 		assert.Positive(t, s["lockstep_log_write_duration_seconds_count"])
 		assert.Positive(t, s["lockstep_commit_duration_seconds_count"])
 		assert.Positive(t, s["lockstep_client_requests_total"])
+		assert.Positive(t, s[`lockstep_request_duration_seconds_count{protocol="native"}`])
 
 		families, err := m.registry.Gather()
 		require.NoError(t, err)
@@ -152,6 +157,7 @@ func TestScrapeWithoutDisk(t *testing.T) {
 		m := New()
 		handler := m.Handler(Deps{
 			Stats: c.Node("n1").Stats, Ready: c.Node("n1").Ready, Certificates: func() []Certificate { return nil },
+			Lag: c.Node("n1").Lag, RefusedCertificates: func() uint64 { return 0 },
 			DiskFree: func() (uint64, error) { return 0, errors.New("broken") },
 		})
 		w := httptest.NewRecorder()
@@ -178,7 +184,7 @@ func TestMetricsOfLeases(t *testing.T) {
 		for series, want := range map[string]float64{
 			`lockstep_leases`:   1,
 			`lockstep_sessions`: 0,
-			`lockstep_queue_length_count{namespace="/jobs"}`:         1,
+			`lockstep_queue_length_count{lock_namespace="/jobs"}`:    1,
 			`lockstep_lease_grants_ended_total{reason="hold_ended"}`: 1,
 			`lockstep_lease_grants_ended_total{reason="released"}`:   1,
 			`lockstep_lease_grants_ended_total{reason="abandoned"}`:  0,
@@ -188,4 +194,37 @@ func TestMetricsOfLeases(t *testing.T) {
 			assert.InDelta(t, want, got, 0, series)
 		}
 	})
+}
+
+// Scrapers rename a label that they use themselves.
+func TestNoLabelBelongsToScrapers(t *testing.T) {
+	for _, d := range Descriptions() {
+		for _, label := range d.Labels {
+			assert.NotContains(t, []string{"namespace", "pod", "container", "service", "endpoint", "job", "instance"}, label, d.Name)
+		}
+	}
+}
+
+func TestBucketsAreAsFineAsDocumented(t *testing.T) {
+	for _, bounds := range [][]float64{fast, long} {
+		for i, upper := range bounds[1:] {
+			limit := 1.601
+			if upper > 0.001 && upper <= 100 {
+				limit = 1.281
+			}
+			assert.Less(t, upper/bounds[i], limit)
+			assert.LessOrEqual(t, len(fmt.Sprint(upper)), len("0.000125"))
+		}
+	}
+}
+
+func TestOldPasswordsDoNotHideTheNextToExpire(t *testing.T) {
+	now := time.Unix(2e9, 0)
+	var all []nodes.PasswordExpiry
+	for day := 100; day > -100; day-- {
+		all = append(all, nodes.PasswordExpiry{ID: strconv.Itoa(day), At: now.AddDate(0, 0, day)})
+	}
+	next := nextToExpire(all, now.Add(time.Minute))
+	require.Len(t, next, maxPasswords)
+	assert.Equal(t, "0", next[0].ID)
 }

@@ -9,7 +9,9 @@ import (
 )
 
 const (
-	// MaxNamespaces bounds the values of the label namespace. Clients choose the paths of locks, so
+	// namespaceLabel is not called namespace, because scrapers in Kubernetes use that label for the namespace of the pod.
+	namespaceLabel = "lock_namespace"
+	// MaxNamespaces bounds the values of that label. Clients choose the paths of locks, so
 	// they could fill the memory of Prometheus otherwise.
 	MaxNamespaces = 50
 	// otherNamespaces is the label of all namespaces that came later. No namespace has this name,
@@ -43,7 +45,7 @@ func (l *leaderMetrics) namespace(path string) *namespace {
 }
 
 func (l *leaderMetrics) newNamespace(name string) *namespace {
-	own := prometheus.Labels{"namespace": name}
+	own := prometheus.Labels{namespaceLabel: name}
 	n := &namespace{
 		grantsEnded: countsOf(l.grantsEnded.MustCurryWith(own), label[engine.EndReason]),
 		waitsFailed: countsOf(l.waitsFailed.MustCurryWith(own), label[engine.EndReason]),

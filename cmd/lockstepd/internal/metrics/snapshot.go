@@ -10,6 +10,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes"
+	"lockstep/nodes/serve"
 	"lockstep/nodes/splitbrain"
 )
 
@@ -18,6 +19,9 @@ type reading struct {
 	deps  Deps
 	stats nodes.Stats
 	ready bool
+	lag   serve.Lag
+	// failedLogins has a count for each value of the label.
+	failedLogins map[string]uint64
 	// free is nil if the free space is unknown, and backups if the node writes none by itself.
 	free         *uint64
 	backups      *lockstepv1.ScheduledBackups
@@ -27,8 +31,11 @@ type reading struct {
 // series reports the value of a metric with these values of its labels.
 type series func(value float64, labels ...string)
 
+// declare declares a metric.
+type declare func(name string, kind Kind, help string, labels ...string) series
+
 // report declares each metric that is read at a scrape, and reports its values.
-func (r *reading) report(metric func(name string, kind Kind, help string, labels ...string) series) {
+func (r *reading) report(metric declare) {
 	gauge := func(name, help string, value float64) { metric(name, Gauge, help)(value) }
 	counter := func(name, help string, value float64) { metric(name, Counter, help)(value) }
 	s := &r.stats
@@ -37,6 +44,9 @@ func (r *reading) report(metric func(name string, kind Kind, help string, labels
 	gauge("lockstep_raft_term", "current Raft term; it rises with each election", float64(s.Raft.Term))
 	gauge("lockstep_raft_commit_index", "index of the last log entry that this node knows to be committed", float64(s.Raft.CommitIndex))
 	gauge("lockstep_raft_applied_index", "index of the last log entry that this node has applied", float64(s.Index))
+	gauge("lockstep_lag_entries", "committed log entries that this node has not applied, as the leader has told it", float64(r.lag.Entries))
+	gauge("lockstep_lag_seconds", "time since this node last proved that it was up to date; also grows while it is cut off",
+		r.lag.Time.Seconds())
 	gauge("lockstep_raft_snapshot_index", "index of the last log entry in the newest snapshot", float64(s.Raft.SnapshotIndex))
 	gauge("lockstep_sessions", "open sessions; the same on all nodes", float64(s.Counts.Sessions))
 	gauge("lockstep_leases", "leases that hold or wait; the same on all nodes", float64(s.Counts.Leases))
@@ -87,12 +97,29 @@ func (r *reading) report(metric func(name string, kind Kind, help string, labels
 		used(float64(usage.Used), kind.Label())
 		limited(float64(usage.Refused), kind.Label())
 	}
+	r.reportCredentials(metric)
+	r.reportBackups(metric)
+}
+
+func (r *reading) reportCredentials(metric declare) {
+	logins := metric("lockstep_failed_logins_total", Counter,
+		"credentials that this node refused: passwords over `http` and `redis`, and certificates in `tls`", "protocol")
+	for protocol, n := range r.failedLogins {
+		logins(float64(n), protocol)
+	}
+	passwords := metric("lockstep_password_expiry_timestamp_seconds", Gauge,
+		"when the password with this ID expires, in seconds since 1970; only the next 20, until an hour after their expiry", "password_id")
+	for _, p := range nextToExpire(r.stats.Passwords, time.Now()) {
+		passwords(float64(p.At.Unix()), p.ID)
+	}
 	expiry := metric("lockstep_certificate_expiry_timestamp_seconds", Gauge,
 		"when the certificate expires, in seconds since 1970", "certificate")
 	for _, c := range r.certificates {
 		expiry(float64(c.NotAfter.Unix()), c.Name)
 	}
+}
 
+func (r *reading) reportBackups(metric declare) {
 	last := metric("lockstep_last_backup_timestamp_seconds", Gauge,
 		"when this node wrote its last scheduled backup, in seconds since 1970; 0 if there is none")
 	interval := metric("lockstep_backup_interval_seconds", Gauge, "time between two scheduled backups (`backup.every`)")
@@ -132,7 +159,11 @@ func (s *snapshot) Describe(to chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (s *snapshot) Collect(to chan<- prometheus.Metric) {
 	deps := s.metrics.deps
-	r := reading{deps: deps, stats: deps.Stats(), ready: deps.Ready() == nil}
+	r := reading{deps: deps, lag: deps.Lag(), stats: deps.Stats(), ready: deps.Ready() == nil}
+	r.failedLogins = map[string]uint64{"tls": deps.RefusedCertificates()}
+	for _, protocol := range []serve.Protocol{serve.ProtocolHTTP, serve.ProtocolRedis} {
+		r.failedLogins[protocol.String()] = s.metrics.requests.failedLogins[protocol].Load()
+	}
 	r.backups, r.certificates = s.metrics.backups.Load(), deps.Certificates()
 	if free, err := deps.DiskFree(); err == nil {
 		r.free = &free

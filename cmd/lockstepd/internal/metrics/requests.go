@@ -1,0 +1,53 @@
+package metrics
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"lockstep/gateway/redis"
+	"lockstep/nodes/serve"
+)
+
+// requestMetrics measures the requests of the clients that are connected to this node. All series exist from the start, because
+// Prometheus misses the first increase of a new one.
+type requestMetrics struct {
+	ended        [serve.Protocols][serve.Outcomes]prometheus.Counter
+	durations    [serve.Protocols]prometheus.Observer
+	failedLogins [serve.Protocols]atomic.Uint64
+	redisErrors  *prometheus.CounterVec
+}
+
+func newRequests(m *Metrics) *requestMetrics {
+	ended := m.counter("lockstep_requests_total", "requests of this node's clients that have ended", "protocol", "outcome")
+	durations := m.histogram("lockstep_request_duration_seconds",
+		"time until this node answered a request, without streams and waits in a lock's queue", fast, "protocol")
+	r := &requestMetrics{
+		redisErrors: m.counter("lockstep_redis_errors_total", "Redis commands that got an error, which libraries may hide", "reason"),
+	}
+	for protocol := range serve.Protocols {
+		r.durations[protocol] = durations.WithLabelValues(protocol.String())
+		for outcome := range serve.Outcomes {
+			r.ended[protocol][outcome] = ended.WithLabelValues(protocol.String(), outcome.String())
+		}
+	}
+	for _, reason := range redis.ErrorReasons() {
+		r.redisErrors.WithLabelValues(reason)
+	}
+	return r
+}
+
+// Request implements serve.Meter.
+func (m *Metrics) Request(protocol serve.Protocol, outcome serve.Outcome, took time.Duration) {
+	m.requests.ended[protocol][outcome].Inc()
+	if took != serve.Untimed {
+		m.requests.durations[protocol].Observe(took.Seconds())
+	}
+}
+
+// LoginFailed implements serve.Meter.
+func (m *Metrics) LoginFailed(protocol serve.Protocol) { m.requests.failedLogins[protocol].Add(1) }
+
+// RedisError implements serve.Meter.
+func (m *Metrics) RedisError(reason string) { m.requests.redisErrors.WithLabelValues(reason).Inc() }

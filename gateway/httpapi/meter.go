@@ -1,0 +1,57 @@
+package httpapi
+
+import (
+	"cmp"
+	"net/http"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"lockstep/nodes/serve"
+)
+
+// measure counts a request that has ended. c is nil if its client was not admitted.
+func (s *Server) measure(w http.ResponseWriter, r *http.Request, c *call, arrived time.Time) {
+	meter := s.node.Meter()
+	if meter == nil {
+		return
+	}
+	protocol, took := serve.ProtocolHTTP, s.clock.Since(arrived)
+	if isTerraform(r) {
+		protocol = serve.ProtocolTerraform
+	}
+	if c == nil || c.lasts {
+		took = serve.Untimed
+	}
+	outcome := outcomeOf(cmp.Or(w.Header().Get(headerReason), w.Header().Get(http.TrailerPrefix+headerReason)))
+	if outcome == serve.OutcomeFailed && r.Context().Err() != nil {
+		outcome = serve.OutcomeCancelled
+	}
+	meter.Request(protocol, outcome, took)
+}
+
+// outcomeOf returns the outcome of a request whose response has this reason.
+func outcomeOf(reason string) serve.Outcome {
+	switch code := codes[reason]; {
+	case reason == "":
+		return serve.OutcomeOK
+	case code == connect.CodeInvalidArgument, reason == "unknown_method", reason == "too_large", reason == "too_slow":
+		return serve.OutcomeInvalid
+	case code == connect.CodePermissionDenied, reason == "unauthenticated":
+		return serve.OutcomeDenied
+	case code == connect.CodeResourceExhausted, reason == "busy":
+		return serve.OutcomeLimited
+	case code == connect.CodeUnavailable:
+		return serve.OutcomeFailed
+	default:
+		return serve.OutcomeRefused
+	}
+}
+
+// loginFailed logs and counts credentials that the node has refused.
+func (cc *clientConn) loginFailed(why error) {
+	cc.Report(why)
+	if meter := cc.node.Meter(); meter != nil {
+		meter.LoginFailed(serve.ProtocolHTTP)
+	}
+}

@@ -1,0 +1,41 @@
+package httpapi
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestRequestsCountOnceWithTheirOutcome(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow("")
+		b.meter.Take()
+		node := b.Followers()[0]
+		a := b.user("a", node)
+		counts := func(r reply, keys ...string) {
+			t.Helper()
+			clock.Sleep(2 * time.Second)
+			want := map[string]int{}
+			for _, key := range keys {
+				want[key]++
+			}
+			assert.Equal(t, want, b.meter.Take(), r.body)
+		}
+		counts(a.post("Lease/Acquire", `{"path":"/open/a"}`), "http ok")
+		counts(a.post("Lease/Acquire", `{"path":"/open/a"}`), "http refused")
+		counts(a.leavingAfter(time.Second).post("Lease/Acquire", `{"path":"/open/a","waitMs":-1}`), "http cancelled untimed")
+		counts(a.post("Lease/Acquire", `{"path":"/open/a","waitMs":-1}`), "http ok untimed")
+		counts(a.post("Lease/Acquire", `{"path":"/closed"}`), "http denied")
+		counts(a.post("Lease/Acquire", `{`), "http invalid")
+		for _, media := range []string{"application/grpc", "application/grpc-web"} {
+			counts(b.user("a", node).overHTTP2().with("Content-Type", media).post("Lease/Acquire", "\x00\x00\x00\x00\x00"), "http invalid")
+		}
+		counts(a.send("LOCK", "/open/state", strings.NewReader(`{"ID":"1"}`)), "terraform ok")
+		counts(a.send("LOCK", "/open/state", strings.NewReader(`{"ID":"2"}`)), "terraform refused")
+		counts(a.with("Authorization", "Bearer wrong").post("Lease/Acquire", `{}`), "http denied untimed", "http login")
+		b.Isolate(node)
+		counts(a.post("Lease/Acquire", `{"path":"/open/b"}`), "http failed")
+	})
+}

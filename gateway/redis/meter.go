@@ -1,0 +1,138 @@
+package redis
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"lockstep/gateway/redis/lua"
+	"lockstep/nodes/serve"
+)
+
+// Many lock libraries take any error for "the lock is busy". So the node counts and logs errors, or nobody would see them.
+
+const (
+	// errorLogPause is the minimum time between two lines in the log with the same reason.
+	errorLogPause = 10 * time.Second
+	// maxClassified is how many bytes of an error are searched. A script can return a long one.
+	maxClassified = 256
+)
+
+// errorClass is a kind of error reply.
+type errorClass struct {
+	// marks are parts of the replies.
+	marks []string
+	// reason is empty for an error that is a usual step of the protocol.
+	reason  string
+	outcome serve.Outcome
+}
+
+// errorClasses lists the kinds. The first one that matches applies, and the last one matches everything.
+var errorClasses = []errorClass{
+	{[]string{"NOSCRIPT", "EXECABORT"}, "", serve.OutcomeRefused},
+	{[]string{"unknown command"}, "unknown_command", serve.OutcomeInvalid},
+	{[]string{"unknown subcommand"}, "unknown_subcommand", serve.OutcomeInvalid},
+	{[]string{"NOAUTH", "WRONGPASS"}, "unauthenticated", serve.OutcomeDenied},
+	{[]string{"NOPERM"}, "forbidden", serve.OutcomeDenied},
+	{[]string{errInDoubt.Error()}, "unavailable", serve.OutcomeFailed},
+	{[]string{"TRYAGAIN", "quota", "max number of clients"}, "limited", serve.OutcomeLimited},
+	{[]string{"LOADING"}, "unavailable", serve.OutcomeFailed},
+	{[]string{"another protocol", "the key has expired"}, "conflict", serve.OutcomeRefused},
+	{[]string{onlyLocks}, "unsupported", serve.OutcomeInvalid},
+	{[]string{""}, "invalid", serve.OutcomeInvalid},
+}
+
+// ErrorReasons returns the reasons that a Server passes to serve.Meter.RedisError.
+func ErrorReasons() (reasons []string) {
+	for _, class := range errorClasses {
+		if class.reason != "" && !slices.Contains(reasons, class.reason) {
+			reasons = append(reasons, class.reason)
+		}
+	}
+	return reasons
+}
+
+// classify returns the kind of the first error in a reply, or nil. The reply to EXEC has its errors in an array.
+func classify(r reply) *errorClass {
+	if r.Kind == lua.Error {
+		has := func(mark string) bool { return strings.Contains(r.Text[:min(len(r.Text), maxClassified)], mark) }
+		return &errorClasses[slices.IndexFunc(errorClasses, func(class errorClass) bool { return slices.ContainsFunc(class.marks, has) })]
+	}
+	for i := range r.Items {
+		if r.Items[i].Kind == lua.Error {
+			return classify(r.Items[i])
+		}
+	}
+	return nil
+}
+
+// errorReply is the error for the call with this index.
+type errorReply struct {
+	index int
+	*errorClass
+}
+
+// measure counts calls that were executed together, and the errors that were written since its last call.
+func (c *conn) measure(calls []call, took time.Duration) {
+	errors := c.out.errors
+	c.out.replied, c.out.errors = 0, nil
+	meter := c.server.node.Meter()
+	if meter == nil {
+		return
+	}
+	for range len(calls) - len(errors) {
+		meter.Request(serve.ProtocolRedis, serve.OutcomeOK, took)
+	}
+	for _, e := range errors {
+		meter.Request(serve.ProtocolRedis, e.outcome, took)
+		if e.reason != "" {
+			meter.RedisError(e.reason)
+			c.logError(e, calls)
+		}
+	}
+}
+
+// commandName matches what may be logged as a command. A confused client may send a password or a value in its place.
+var commandName = regexp.MustCompile(`^[A-Za-z._]{1,20}$`)
+
+// logError logs an error without its text and the command's arguments, which may contain values.
+func (c *conn) logError(e errorReply, calls []call) {
+	count := c.server.errorLog.add(e.reason, c.server.clocks.Mono.Now())
+	if count == 0 {
+		return
+	}
+	var command, principal string
+	if e.index < len(calls) && len(calls[e.index].args) > 0 {
+		command = strings.ToUpper(commandName.FindString(calls[e.index].args[0]))
+	}
+	if c.login != nil {
+		principal = c.principal()
+	}
+	c.server.logger.Warn("refused a Redis command", "command", command, "reason", e.reason, "principal", principal,
+		"remote", c.socket.RemoteAddr().String(), "refused", count)
+}
+
+// errorLog limits the lines about each reason, so that a flood of one does not hide another.
+type errorLog struct {
+	mu       sync.Mutex
+	logged   map[string]time.Time
+	unlogged map[string]int
+}
+
+// add counts an error. If a line is due, it returns the number of errors since the last one, and otherwise 0.
+func (l *errorLog) add(reason string, now time.Time) (count int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.logged == nil {
+		l.logged, l.unlogged = map[string]time.Time{}, map[string]int{}
+	}
+	l.unlogged[reason]++
+	if now.Sub(l.logged[reason]) < errorLogPause {
+		return 0
+	}
+	count = l.unlogged[reason]
+	l.logged[reason], l.unlogged[reason] = now, 0
+	return count
+}

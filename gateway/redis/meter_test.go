@@ -1,0 +1,46 @@
+package redis
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestCommandsCountOnceWithTheirOutcome(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow("", "")
+		node := b.Followers()[0]
+		counts := func(principal string, commands ...string) map[string]int {
+			b.dial(principal, node).pipeline(commands...)
+			return b.meter.Take()
+		}
+		type want = map[string]int
+		assert.Equal(t, want{"redis ok": 3}, counts("a", "HELLO 3", "SET k v", "GET k"))
+		assert.Equal(t, want{"redis ok": 2, "redis invalid": 1, "error invalid": 1}, counts("a", "GET k", "SET k v what", "GET k"))
+		assert.Equal(t, want{"redis ok": 2, "redis invalid": 1, "error invalid": 1}, counts("a", "MULTI", "SET k v what", "EXEC"))
+		assert.Equal(t, want{"redis invalid": 2, "error unknown_command": 2}, counts("a", "HSET k f v", `EVAL "redis.call('hset')" 0`))
+		assert.Equal(t, want{"redis refused": 1}, counts("a", "EVALSHA "+strings.Repeat("0", 40)+" 0"))
+		assert.Equal(t, want{"redis denied": 1, "error forbidden": 1}, counts("reader", "SET other v"))
+		assert.Equal(t, want{"redis denied": 2, "error unauthenticated": 2, "redis login": 1}, counts("", "AUTH wrong", "GET k"))
+		b.Isolate(node)
+		assert.Equal(t, want{"redis failed": 1, "error unavailable": 1}, counts("a", "SET other v"))
+	})
+}
+
+func TestErrorsAreLoggedWithALimitAndWithoutValues(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		var log strings.Builder
+		b.servers["n1"].Close()
+		b.servers["n1"] = New(Config{}, b.Node("n1"), b.Clocks(), slog.New(slog.NewTextHandler(&log, nil)))
+		c := b.dial("a", "n1")
+		c.oneByOne(numbered(50, "hset k f hidden")...)
+		c.pipeline("GET k", `EVAL "return {err=ARGV[1]}" 0 hidden`)
+		clock.Sleep(errorLogPause)
+		c.do("hidden_4711")
+		assert.Regexp(t, `^.* command=HSET reason=unknown_command principal=a .* refused=1\n`+
+			`.* command=EVAL reason=invalid .*\n.* command="" reason=unknown_command .* refused=50\n$`, log.String())
+		assert.NotContains(t, log.String(), "hidden")
+	})
+}

@@ -1,0 +1,45 @@
+package serve
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/audit"
+	"lockstep/nodes/wire"
+	"lockstep/transport"
+)
+
+// Report writes the node's bug report to w. It is like Caller.Backup, but needs no quorum.
+func (c *Caller) Report(w io.Writer, abort func()) error {
+	return c.download(abort, func() error { return c.server.sendReport(w, &c.inbox.peer) })
+}
+
+// sendReport writes the bug report for an operator. Without a quorum, the last rights that this node knows apply, as for a stale read.
+func (s *Server) sendReport(w io.Writer, client *transport.Peer) error {
+	s.prove()
+	if since, _ := s.fresh.last(); since.mono.IsZero() { // its snapshot may be older than all rights, and make everybody an operator
+		return &ProblemError{s.noLeader(lockstepv1.Code_CODE_NO_LEADER, fmt.Sprintf(
+			"%s has not caught up since it started, so it cannot tell who is an operator: "+
+				"copy the folder reports from its data directory, where it saves one after a few minutes", s.id.Node))}
+	}
+	if err := s.requireOperator(client, "a report names all locks and clients"); err != nil {
+		return err
+	}
+	if s.report == nil {
+		return &ProblemError{wire.Problem(lockstepv1.Code_CODE_INVALID, "%s writes no reports", s.id.Node)}
+	}
+	if !s.reporting.CompareAndSwap(false, true) {
+		return &ProblemError{&lockstepv1.Problem{
+			Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(time.Second),
+			Detail: "this node is sending another report; try again when it is complete",
+		}}
+	}
+	defer s.reporting.Store(false)
+	s.note(audit.Record{
+		Action: audit.BackupSent, Reason: "a bug report, without secrets and values",
+		Principal: client.Principal, Host: client.Address, Address: client.Address, Credential: client.Serial,
+	})
+	return s.report(w)
+}

@@ -1,0 +1,129 @@
+package nodes_test
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/raftwire/memstore"
+	"lockstep/nodes/nodestest"
+	"lockstep/transport"
+)
+
+// stuckLog is a log whose writes wait while stuck has a channel that is open.
+type stuckLog struct {
+	*memstore.Store
+	stuck atomic.Pointer[chan struct{}]
+}
+
+func (l *stuckLog) StoreLogs(entries []*raft.Log) error {
+	if stuck := l.stuck.Load(); stuck != nil {
+		<-*stuck
+	}
+	return l.Store.StoreLogs(entries)
+}
+
+func TestLagCountsEntriesThatHaveNotArrived(t *testing.T) {
+	logs := map[string]*stuckLog{}
+	cfg := nodestest.Config{Observer: new(nodestest.Meter).Of, Stores: func(name string) raftwire.Stores {
+		logs[name] = &stuckLog{Store: memstore.New()}
+		return raftwire.Stores{Log: logs[name], Stable: logs[name], Snapshots: logs[name]}
+	}}
+	inCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
+		holder, slow := newGuest(t, c, "holder", c.Leader()), c.Followers()[0]
+		require.Zero(t, c.Node(slow).Lag().Entries)
+		stuck := make(chan struct{})
+		logs[slow].stuck.Store(&stuck)
+		for i := range 100 {
+			holder.acquire(fmt.Sprint("/jobs/", i))
+		}
+		assert.EqualValues(t, 100, c.Node(slow).Lag().Entries)
+		assert.EqualValues(t, 100, c.Node(slow).Status().GetLag())
+		assert.Zero(t, c.Node(c.Leader()).Lag().Entries)
+		close(stuck)
+		c.Await("the follower catches up", func() bool { return c.Node(slow).Lag().Entries == 0 })
+	})
+}
+
+func TestLagOfANodeThatIsCutOffGrows(t *testing.T) {
+	inCluster(t, nodestest.Config{Observer: new(nodestest.Meter).Of}, func(t *testing.T, c *nodestest.Cluster) {
+		c.Clocks().Mono.Sleep(time.Minute)
+		name := c.Followers()[0]
+		assert.Less(t, c.Node(name).Lag().Time, time.Second, "an idle node is not behind")
+		assert.Zero(t, c.Node(name).Status().GetLagNs())
+		c.Isolate(name)
+		c.Clocks().Mono.Sleep(time.Minute)
+		assert.InDelta(t, time.Minute, c.Node(name).Lag().Time, float64(time.Second))
+		assert.InDelta(t, time.Minute, c.Node(name).Status().GetLagNs(), float64(time.Second))
+	})
+}
+
+func TestRequestsOnStreamsCountOnce(t *testing.T) {
+	meter := new(nodestest.Meter)
+	inCluster(t, nodestest.Config{Observer: meter.Of}, func(t *testing.T, c *nodestest.Cluster) {
+		governed(t, c)
+		explain := func(path string) *lockstepv1.ClientFrame {
+			return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: path}}}
+		}
+		network, _ := c.Client("stranger")
+		var caller *nodestest.Caller
+		for _, node := range []string{c.Leader(), c.Followers()[0]} {
+			caller = nodestest.NewCaller(t, c.Connect(network, node))
+			meter.Take()
+			for _, path := range []string{"/mine/a", "/victim/a", "no path"} {
+				_, err := caller.Call(explain(path))
+				require.NoError(t, err)
+			}
+			assert.Equal(t, map[string]int{"native ok": 1, "native denied": 1, "native invalid": 1}, meter.Take(), node)
+		}
+		c.Isolate(c.Leader())
+		_, err := caller.Call(explain("/mine/a"))
+		require.Error(t, err)
+		assert.Equal(t, map[string]int{"native failed untimed": 1}, meter.Take())
+	})
+}
+
+func TestOnlyOperatorsGetReports(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		governed(t, c)
+		ask := func(principal string) *lockstepv1.BackupFrame {
+			return firstFrame(t, c, principal, "n1", &lockstepv1.BackupRequest{Report: true})
+		}
+		check := func() {
+			assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, ask("stranger").GetProblem().GetCode())
+			assert.Equal(t, "n1", string(ask("ops").GetData()))
+		}
+		check()
+		c.Crash("n2")
+		c.Crash("n3")
+		c.Clocks().Mono.Sleep(time.Minute)
+		check()
+
+		c.Crash("n1")
+		c.Restart("n1")
+		c.Clocks().Mono.Sleep(5 * time.Second)
+		assert.Contains(t, ask("stranger").GetProblem().GetDetail(), "cannot tell who is an operator", "it has not applied the rights yet")
+	})
+}
+
+// firstFrame returns the beginning of a node's answer.
+func firstFrame(t *testing.T, c *nodestest.Cluster, principal, node string, m *lockstepv1.BackupRequest) *lockstepv1.BackupFrame {
+	t.Helper()
+	network, _ := c.Client(principal)
+	stream, frames := nodestest.OpenStream(t, c.Connect(network, node), transport.PurposeBulk)
+	request, err := transport.AppendMessage(nil, m)
+	require.NoError(t, err)
+	_, err = stream.Write(request)
+	require.NoError(t, err)
+	require.NoError(t, transport.ReadMessage(frames, new(lockstepv1.Welcome)))
+	answer := new(lockstepv1.BackupFrame)
+	require.NoError(t, transport.ReadMessage(frames, answer))
+	return answer
+}
