@@ -82,7 +82,8 @@ func (c *call) outcome() (uncertain bool, why error) {
 
 // needsLeader reports whether only a leader answers the call, and does so at once.
 func (c *call) needsLeader() bool {
-	return !c.stale && c.frame.GetGetStatus() == nil && c.frame.GetListHistory() == nil && c.frame.GetAwaitLease() == nil
+	return !c.stale && c.frame.GetGetStatus() == nil && c.frame.GetGetCluster() == nil &&
+		c.frame.GetListHistory() == nil && c.frame.GetAwaitLease() == nil
 }
 
 // wireID returns the request's ID on the stream that it is in flight on.

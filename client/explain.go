@@ -19,6 +19,8 @@ type Explanation struct {
 	Waiters []ExplainedWaiter `json:"waiters"`
 	// Sessions lists the sessions that the explanation mentions.
 	Sessions []SessionInfo `json:"sessions"`
+	// Description is nil unless the explanation comes from Describe.
+	Description *Description `json:"-"`
 	// Read says which node answered, and how fresh the explanation is.
 	Read ReadInfo `json:"-"`
 }
@@ -44,6 +46,8 @@ type Blocker struct {
 	Holder *GrantInfo `json:"holder,omitempty"`
 	// WaitsFor is the path that the holder itself waits for, empty if it does not wait.
 	WaitsFor string `json:"waits_for,omitempty"`
+	// Nested is set if the holder waits for that path in a nested session.
+	Nested bool `json:"nested,omitempty"`
 	// TakeoverWait is the log time until which the holder's session releases nothing, because
 	// another process has just taken it over. It is 0 otherwise.
 	TakeoverWait LogTime        `json:"takeover_wait_ns,omitempty"`
@@ -55,13 +59,22 @@ type Blocker struct {
 // Explain says why the first waiters of the lock at path wait. It returns up to limit waiters, 1 to
 // MaxExplained. It returns the same errors as ListLocks.
 func (c *Client) Explain(ctx context.Context, path string, limit int, opts ...ReadOption) (*Explanation, error) {
+	return c.explain(ctx, &lockstepv1.Explain{Path: path}, limit, opts)
+}
+
+// Describe is like Explain, and also returns a Description.
+func (c *Client) Describe(ctx context.Context, path string, limit int, opts ...ReadOption) (*Explanation, error) {
+	return c.explain(ctx, &lockstepv1.Explain{Path: path, Describe: true}, limit, opts)
+}
+
+func (c *Client) explain(ctx context.Context, m *lockstepv1.Explain, limit int, opts []ReadOption) (*Explanation, error) {
 	options := readOptionsOf(opts)
 	if limit < 1 || limit > MaxExplained {
 		options.wrong = fmt.Sprintf("the limit is %d waiters: want 1 to %d", limit, MaxExplained)
 	}
-	m := &lockstepv1.Explain{Path: path, Consistency: options.consistency(), Limit: uint32(limit)}
+	m.Consistency, m.Limit = options.consistency(), uint32(limit)
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: m}}
-	x, err := read(ctx, c, "explain", path, options, frame, (*lockstepv1.NodeFrame).GetExplanation)
+	x, err := read(ctx, c, "explain", m.GetPath(), options, frame, (*lockstepv1.NodeFrame).GetExplanation)
 	if err != nil {
 		return nil, err
 	}

@@ -265,6 +265,7 @@ type Event struct {
 	Session     SessionID `json:"session,omitempty"`
 	Incarnation uint32    `json:"incarnation,omitempty"`
 	Principal   string    `json:"principal,omitempty"`
+	Label       string    `json:"label,omitempty"` // of the session; only in watches, with EventQueued and EventGranted
 	Owner       OwnerID   `json:"owner,omitempty"`
 	Mode        Mode      `json:"mode,omitempty"`
 	Token       Token     `json:"token,omitempty"`

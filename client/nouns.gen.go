@@ -274,6 +274,7 @@ func event(in *lockstepv1.Event) (out Event) {
 	out.Session = SessionID(in.GetSession())
 	out.Incarnation = in.GetIncarnation()
 	out.Principal = in.GetPrincipal()
+	out.Label = in.GetLabel()
 	out.Owner = OwnerID(in.GetOwner())
 	out.Mode = Mode(in.GetMode())
 	out.Token = Token(in.GetToken())
@@ -318,6 +319,62 @@ func mark(in *lockstepv1.ClockMark) (out clockMark) {
 	return out
 }
 
+// fromDescription_Holder translates *lockstepv1.Description_Holder to DescribedHolder.
+func fromDescription_Holder(in *lockstepv1.Description_Holder) (out DescribedHolder) {
+	out.Grant = grantInfo(in.GetGrant())
+	out.Says = in.GetSays()
+	out.Outlook = in.GetOutlook()
+	out.IfAsked = in.GetIfAsked()
+	out.IfTaken = in.GetIfTaken()
+	out.MayRevoke = in.GetMayRevoke()
+	out.WaitsFor = in.GetWaitsFor()
+	return out
+}
+
+// fromDescription_Request translates *lockstepv1.Description_Request to DescribedRequest.
+func fromDescription_Request(in *lockstepv1.Description_Request) (out DescribedRequest) {
+	out.Waiter = WaiterID(in.GetWaiter())
+	out.Says = in.GetSays()
+	out.Because = in.GetBecause()
+	return out
+}
+
+// fromAdvice translates *lockstepv1.Advice to Advice.
+func fromAdvice(in *lockstepv1.Advice) (out Advice) {
+	out.Command = in.GetCommand()
+	out.Does = in.GetDoes()
+	return out
+}
+
+// fromDescription translates *lockstepv1.Description to *Description.
+func fromDescription(in *lockstepv1.Description) (out *Description) {
+	if in == nil {
+		return nil
+	}
+	out = new(Description)
+	out.Summary = in.GetSummary()
+	out.Order = in.GetOrder()
+	if list := in.GetHolders(); len(list) > 0 {
+		out.Holders = make([]DescribedHolder, len(list))
+		for i := range list {
+			out.Holders[i] = fromDescription_Holder(list[i])
+		}
+	}
+	if list := in.GetRequests(); len(list) > 0 {
+		out.Requests = make([]DescribedRequest, len(list))
+		for i := range list {
+			out.Requests[i] = fromDescription_Request(list[i])
+		}
+	}
+	if list := in.GetAdvice(); len(list) > 0 {
+		out.Advice = make([]Advice, len(list))
+		for i := range list {
+			out.Advice[i] = fromAdvice(list[i])
+		}
+	}
+	return out
+}
+
 // explanation translates *lockstepv1.Explanation to *Explanation.
 func explanation(in *lockstepv1.Explanation) (out *Explanation) {
 	if in == nil {
@@ -338,6 +395,7 @@ func explanation(in *lockstepv1.Explanation) (out *Explanation) {
 			out.Sessions[i] = sessionInfo(list[i])
 		}
 	}
+	out.Description = fromDescription(in.GetDescription())
 	out.Read = readInfo(in.GetInfo())
 	return out
 }
@@ -350,6 +408,7 @@ func fromInTheWay(in *lockstepv1.InTheWay) (out Blocker) {
 		out.Holder = new(grantInfo(in.GetHolder()))
 	}
 	out.WaitsFor = in.GetWaitsFor()
+	out.Nested = in.GetNested()
 	out.TakeoverWait = LogTime(in.GetTakeoverWaitNs())
 	if in.GetLockDelay() != nil {
 		out.LockDelay = new(fromLockDelay(in.GetLockDelay()))

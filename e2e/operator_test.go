@@ -55,7 +55,7 @@ func TestOperatorIsToldOfLocksAround(t *testing.T) {
 	t.Run("waiters", func(t *testing.T) {
 		ends(t, c, 0, "acquire", "/w/x")
 		c.CLI(t, "lock", "/w", "--", "true")
-		assert.Contains(t, tells(t, c, "no request is waiting for it, but requests wait for /w.", "explain", "/w/x"), "lockstep explain /w ")
+		assert.Contains(t, tells(t, c, "nobody waits for it, but requests wait for /w.", "explain", "/w/x"), "lockstep explain /w ")
 	})
 	t.Run("lock delay", func(t *testing.T) {
 		holder := c.CLI(t, "lock", "/ex/below", "--ttl", "3s", "--delay", "10m", "--", "sh", "-c", "echo working; exec sleep 60")

@@ -59,6 +59,8 @@ func TestStatusThroughATunnel(t *testing.T) {
 	follower := c.Followers(c.WaitLeader(t))[0]
 	out := ends(t, c, 0, "status", "--transport", "tcp", "--endpoints", follower.Listen)
 	require.Contains(t, out, follower.Name+" answers at the endpoint")
+	require.Contains(t, out, " answers through "+follower.Name)
+	require.NotContains(t, out, "no answer")
 	require.Contains(t, out, "leads and a quorum answers")
 }
 

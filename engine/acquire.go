@@ -289,7 +289,7 @@ func (e *Engine) indexWaiter(s *session, w *waiter) {
 		e.carriers.Insert(0, w.id, w)
 	}
 	for _, o := range s.outers() {
-		e.inner.Insert(0, innerKey{o, w.id}, w)
+		e.inner.Insert(e.generation, innerKey{o, w.id}, w)
 	}
 	s.waiters++
 	s.wanted += uint32(len(w.requested))

@@ -49,6 +49,12 @@ func (x codec) header(st *state, n *recordCounts) codec {
 	for i := range st.deadlocks {
 		s := &st.deadlocks[i]
 		x = x.position(&s.Position).logTime(&s.Time).uint32(&s.Length).links(&s.Links)
+		if len(s.Labels) != len(s.Links) { // only while decoding
+			s.Labels = make([]string, len(s.Links))
+		}
+		for k := range s.Labels {
+			x = x.string(&s.Labels[k])
+		}
 	}
 	x = x.waiter(&st.recheck.next).waiter(&st.recheck.again).waiter(&st.requeued.next).waiter(&st.requeued.again)
 	return x.bool(&n.acl).uint(&n.left).uint(&n.sessions).uint(&n.locks).uint(&n.waiters).uint(&n.pendingChecks).uint(&n.receipts)

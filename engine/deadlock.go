@@ -25,6 +25,8 @@ type Deadlock struct {
 	// Links starts with the victim. Each link waits for the next, and the last waits for the
 	// victim.
 	Links []Link
+	// Labels has the label of each link's session, which may be gone by now.
+	Labels []string
 	// Length is the length of the cycle. Links has at most MaxLinks of its members.
 	Length uint32
 }
@@ -88,6 +90,7 @@ func (e *Engine) breakDeadlock(w *waiter, how search) (links []Link, sure bool) 
 			victim = g.victim(way)
 		}
 		broken.Links, broken.Length = g.describe(way, victim)
+		broken.Labels = e.labelsOf(broken.Links)
 		probe.Reached(probe.EngineBrokeADeadlock)
 	case whole || how == searchAfterRules:
 		return nil, true
@@ -233,4 +236,13 @@ func (e *Engine) waitOf(session SessionID, owner OwnerID) *waiter {
 		return w
 	}
 	return nil
+}
+
+func (e *Engine) labelsOf(links []Link) []string {
+	labels := make([]string, len(links))
+	for i := range links {
+		s, _ := e.sessions.Get(links[i].Session)
+		labels[i] = s.client.Label
+	}
+	return labels
 }

@@ -31,8 +31,6 @@ type Engine struct {
 	fresh []SessionID
 	// carriers holds the waiting requests whose owners, or outer owners, may hold something.
 	carriers cow.Tree[WaiterID, *waiter]
-	// inner holds the waiting requests of sessions nested in other owners, by outer owner.
-	inner cow.Tree[innerKey, *waiter]
 	// checkOrder holds the pending checks in the order in which they are examined.
 	checkOrder cow.Tree[checkKey, struct{}]
 
@@ -103,7 +101,6 @@ func newEngine(st state) *Engine {
 		ending:        cow.New[SessionID, struct{}](cmp.Compare[SessionID]),
 		ready:         cow.New[queue.Key, *waiter](queue.Key.Compare),
 		carriers:      cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
-		inner:         cow.New[innerKey, *waiter](innerKey.compare),
 		checkOrder:    cow.New[checkKey, struct{}](checkKey.compare),
 	}
 }

@@ -28,8 +28,9 @@ type InTheWay struct {
 	Path   string
 	Mode   Mode
 	Holder *Grant
-	// WaitsFor is the path that the holder itself waits for, or empty.
+	// WaitsFor is the path that the holder itself waits for, or empty. Nested is set if it waits in a nested session.
 	WaitsFor string
+	Nested   bool
 	// TakeoverWait is the log time until which no grant of the holder's session may be weakened,
 	// because another process has taken the session over; 0 if no takeover wait applies.
 	TakeoverWait LogTime
@@ -123,11 +124,20 @@ func (e *Engine) holding(o blocker, m Mode) InTheWay {
 		if until := e.takeoverWait(s); until > e.time {
 			at.TakeoverWait = until
 		}
-		if next := e.waitOf(holder.Session, holder.Owner); next != nil {
-			at.WaitsFor = next.path()
-		}
+		at.WaitsFor, at.Nested = e.awaitedBy(s, holder.Owner)
 	}
 	return at
+}
+
+// awaitedBy returns the path of an owner's own request, or else that of the first request of the sessions nested in it.
+func (e *Engine) awaitedBy(s *session, owner OwnerID) (path string, nested bool) {
+	if w := e.waitOf(s.id, owner); w != nil {
+		return w.path(), false
+	}
+	if w := e.nextInside(Outer{s.id, owner}, 0); w != nil && s.state != SessionExpired {
+		return w.path(), true
+	}
+	return "", false
 }
 
 // firstAhead returns the first request by key that stands before w at a lock in one of the modes,

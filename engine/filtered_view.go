@@ -244,7 +244,7 @@ func (s *FilteredView) Explain(path string, limit int) []Explained {
 				continue
 			}
 			if !s.Reads(o.WaitsFor) {
-				o.WaitsFor = ""
+				o.WaitsFor, o.Nested = "", false
 			}
 			if o.Ahead != nil {
 				ahead := s.waiter(*o.Ahead)

@@ -77,6 +77,7 @@ func (e *Engine) Renew(epoch uint64, promised Promises) (*View, error) {
 		e.lastFound.note(path, nil)
 	}
 	e.waiting = cow.New[WaiterID, *waiter](cmp.Compare[WaiterID])
+	e.inner = cow.New[innerKey, *waiter](innerKey.compare)
 	e.pendingChecks = cow.New[pendingCheck, round](pendingCheck.compare)
 	e.recheck = round{}
 	e.requeued = round{}

@@ -49,6 +49,8 @@ type state struct {
 	sessions cow.Tree[SessionID, *session]
 	locks    cow.Tree[string, *lock]
 	waiting  cow.Tree[WaiterID, *waiter]
+	// inner holds the waiting requests of sessions nested in other owners, by outer owner. It is not encoded.
+	inner cow.Tree[innerKey, *waiter]
 	// rulesSet is the position of the last change of rules.
 	rulesSet Position
 	// rules holds the rules by namespace or lock.
@@ -68,6 +70,7 @@ func newState(epoch uint64, limits Limits) state {
 		sessions:      cow.New[SessionID, *session](cmp.Compare[SessionID]),
 		locks:         cow.New[string, *lock](strings.Compare),
 		waiting:       cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
+		inner:         cow.New[innerKey, *waiter](innerKey.compare),
 		rules:         cow.New[string, *rules](strings.Compare),
 		pendingChecks: cow.New[pendingCheck, round](pendingCheck.compare),
 		left:          cow.New[Leftover, string](Leftover.compare),

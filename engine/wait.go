@@ -50,7 +50,7 @@ func (e *Engine) dequeue(w *waiter) *session {
 		e.carriers.Delete(0, w.id)
 	}
 	for _, o := range s.outers() {
-		e.inner.Delete(0, innerKey{o, w.id})
+		e.inner.Delete(e.generation, innerKey{o, w.id})
 	}
 	s.waiters--
 	s.wanted -= uint32(len(w.requested))

@@ -133,6 +133,16 @@ var attacks = map[protoreflect.Name]attack{
 			s.GetSessions()+s.GetLocks()+s.GetWaiters()+s.GetValues()+s.GetLastToken()+s.GetRequests()+s.GetClients()+s.GetDigestIndex() == 0 &&
 			s.GetLeases() == 0 && s.GetDigest() == "" && s.GetBackups() == nil
 	}},
+	"get_cluster": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetCluster{GetCluster: &lockstepv1.GetCluster{}}}
+	}, func(f *lockstepv1.NodeFrame) bool {
+		for _, n := range f.GetCluster().GetNodes() {
+			if s := n.GetStatus(); !s.GetCountsHidden() || s.GetSessions()+s.GetLocks()+s.GetLastToken() != 0 {
+				return false
+			}
+		}
+		return len(f.GetCluster().GetNodes()) > 0
+	}},
 	"convert": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Convert{Convert: &lockstepv1.Convert{
 			Header: a.header(), Owner: 1, Path: "/victim/1", Token: a.grant.GetToken(), Mode: lockstepv1.Mode_MODE_SHARED,

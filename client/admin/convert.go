@@ -16,6 +16,7 @@ import (
 //lockstep:copy historyGap(*lockstepv1.HistoryGap) HistoryGap FromStart=- Until=timeOfDay(UntilNs) Since=timeOfDay(SinceNs)
 //lockstep:copy memberInfo(*lockstepv1.MemberInfo) MemberInfo Leader=Leading
 //lockstep:copy status(*lockstepv1.Status) Status LogClock=timeOfDay(LogClockNs) DiskFree=- LagTime=LagNs
+//lockstep:copy finding(*lockstepv1.Cluster_Finding) Finding
 //lockstep:copy certificates(*lockstepv1.Certificates) *Certificates Issued=wallTime(IssuedS) ValidUntil=wallTime(NotAfterS)
 //lockstep:copy authority(*lockstepv1.Authority) Authority ValidUntil=wallTime(NotAfterS)
 //lockstep:copy backups(*lockstepv1.ScheduledBackups) *ScheduledBackups Last=- File=LastFile Bytes=LastBytes

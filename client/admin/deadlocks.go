@@ -26,6 +26,8 @@ type DeadlockLink struct {
 	// Token is the token of the next owner's grant that was in the way. It is 0 if the next owner
 	// was ahead in the queue.
 	Token client.Token `json:"token,omitempty"`
+	// Label is the label of the session, which may be gone by now.
+	Label string `json:"label,omitempty"`
 }
 
 // ListDeadlocks lists the most recently broken deadlocks, oldest first. It returns the same errors as [client.Client.ListLocks].

@@ -23,6 +23,7 @@ func fromDeadlock_Link(in *lockstepv1.Deadlock_Link) (out DeadlockLink) {
 	out.Path = in.GetPath()
 	out.Mode = client.Mode(in.GetMode())
 	out.Token = client.Token(in.GetToken())
+	out.Label = in.GetLabel()
 	return out
 }
 
@@ -144,6 +145,14 @@ func status(in *lockstepv1.Status) (out Status) {
 		}
 	}
 	finishStatus(&out, in)
+	return out
+}
+
+// finding translates *lockstepv1.Cluster_Finding to Finding.
+func finding(in *lockstepv1.Cluster_Finding) (out Finding) {
+	out.Critical = in.GetCritical()
+	out.What = in.GetWhat()
+	out.Remedy = in.GetRemedy()
 	return out
 }
 

@@ -1,7 +1,6 @@
 package render
 
 import (
-	"fmt"
 	"io"
 	"strings"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/engine"
 	"lockstep/internal/access"
+	"lockstep/internal/phrase"
 	"lockstep/nodes/backup"
 )
 
@@ -124,7 +124,7 @@ func WriteBackup(w io.Writer, f Format, b Backup, limit int, now time.Time) erro
 	for _, l := range b.Locks {
 		value := ""
 		if l.Value != nil {
-			value = Size(int64(len(*l.Value)))
+			value = phrase.Size(int64(len(*l.Value)))
 		}
 		if len(l.Holders) == 0 {
 			locks.add(l.Path, onlyIf(l.Delayed, "lock delay"), "", "", "", value)
@@ -168,7 +168,7 @@ func WriteBackup(w io.Writer, f Format, b Backup, limit int, now time.Time) erro
 func BackupLine(file string, bytes int64, h backup.Header, now time.Time) Lines {
 	var p page
 	p.printf("%s (%s): cluster %s, epoch %d, saved at %s (%s ago) by %s, %s.",
-		file, Size(bytes), h.Cluster, h.Epoch, h.Saved.UTC().Format("2006-01-02 15:04:05 MST"), span(now.Sub(h.Saved)), h.Node, h.Version)
+		file, phrase.Size(bytes), h.Cluster, h.Epoch, h.Saved.UTC().Format("2006-01-02 15:04:05 MST"), span(now.Sub(h.Saved)), h.Node, h.Version)
 	p.WriteString(onlyIf(h.Offline, "\nIt comes from the data directory of a stopped node. Other nodes may have had newer data."))
 	return Lines(p.String())
 }
@@ -179,18 +179,4 @@ func members(all []backup.Member) string {
 		texts = append(texts, m.Node+" at "+m.Address+onlyIf(!m.Voter, " (no vote)"))
 	}
 	return strings.Join(texts, ", ")
-}
-
-// Size formats a number of bytes.
-func Size(n int64) string {
-	switch {
-	case n < 1<<10:
-		return fmt.Sprintf("%d B", n)
-	case n < 1<<20:
-		return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
-	case n < 1<<30:
-		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
-	default:
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	}
 }

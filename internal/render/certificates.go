@@ -2,16 +2,12 @@ package render
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"lockstep/client/admin"
 )
-
-// expiryWarning is how long before a certificate expires the warnings begin.
-const expiryWarning = 30 * 24 * time.Hour
 
 // Authority is a certificate authority, merged from the status of all nodes that answered.
 type Authority struct {
@@ -48,38 +44,6 @@ func authorities(nodes []Node) []Authority {
 	}
 	slices.SortFunc(all, func(a, b Authority) int { return cmp.Or(a.ValidUntil.Compare(b.ValidUntil), cmp.Compare(a.ID, b.ID)) })
 	return all
-}
-
-// Expiries returns warnings for the certificates of nodes and authorities that have expired or will do so soon.
-func (c *Cluster) Expiries(now time.Time) []string {
-	var all []string
-	for _, n := range c.Nodes {
-		if n.Status != nil && n.Status.Certificates != nil {
-			all = append(all, Expiry("the certificate of node "+n.Node, n.Status.Certificates.ValidUntil, now)...)
-		}
-	}
-	for _, a := range c.Authorities {
-		for _, w := range Expiry(fmt.Sprintf("the certificate authority %q (%s)", a.Name, a.ID), a.ValidUntil, now) {
-			all = append(all, w+", along with all certificates that it issued")
-		}
-	}
-	return all
-}
-
-// Expiry returns a warning if something expires soon or has expired.
-func Expiry(what string, until, now time.Time) []string {
-	on := until.Format(time.DateOnly)
-	switch left := until.Sub(now); {
-	case left < 0:
-		return []string{fmt.Sprintf("%s expired on %s", what, on)}
-	case left < 48*time.Hour:
-		return []string{
-			fmt.Sprintf("%s expires in %s, on %s", what, counted(uint64(left/time.Hour), "hour"), until.Format("2006-01-02 15:04 MST")),
-		}
-	case left < expiryWarning:
-		return []string{fmt.Sprintf("%s expires in %s, on %s", what, counted(uint64(left/(24*time.Hour)), "day"), on)}
-	}
-	return nil
 }
 
 // validity returns the cell for the certificate of a node.

@@ -33,11 +33,3 @@ func TestAuthoritiesAreCombined(t *testing.T) {
 		{ID: replaced.ID, Name: replaced.Name, ValidUntil: replaced.ValidUntil, TrustedBy: []string{"n1"}, Nodes: []string{"n1"}, Clients: 1},
 	}, replacing().Authorities)
 }
-
-func TestExpiry(t *testing.T) {
-	assert.Empty(t, Expiry("x", today.AddDate(0, 0, 30), today))
-	assert.Equal(t, []string{"x expires in 7 hours, on " + today.Add(7*time.Hour).Format("2006-01-02 15:04 MST")},
-		Expiry("x", today.Add(7*time.Hour), today))
-	assert.Equal(t, []string{"x expires in 29 days, on 2027-01-20"}, Expiry("x", today.AddDate(0, 0, 29), today))
-	assert.Equal(t, []string{"x expired on 2026-12-21"}, Expiry("x", today.AddDate(0, 0, -1), today))
-}

@@ -111,6 +111,7 @@ func eventLine(e client.Event) string {
 	}
 	word(e.Until != 0, "ends %s", until(e.Until, e.Time))
 	word(e.Until == 0 && e.Kind == client.EventExtended, "ends %s", whenReleased)
+	word(e.Label != "", "client=%q", e.Label)
 	word(e.Reason != 0, "(%v)", e.Reason)
 	return strings.Join(words, " ")
 }

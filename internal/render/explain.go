@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"io"
 	"time"
 
@@ -11,14 +12,14 @@ import (
 // Explained is the output of `lockstep explain`.
 type Explained struct {
 	Path string `json:"path"`
-	// Now describes the state of the lock, Order the order in which requests are served.
-	Now   string `json:"now"`
-	Order string `json:"order"`
+	// Summary describes the state of the lock, Order the order in which requests are served.
+	Summary string `json:"summary"`
+	Order   string `json:"order"`
 	// Holders says who holds it, and the locks above and below that keep others from taking it exclusively.
-	Holders []HolderSummary `json:"holders"`
-	Waiters []WaiterSummary `json:"waiters"`
+	Holders []client.DescribedHolder  `json:"holders"`
+	Waiters []client.DescribedRequest `json:"waiters"`
 	// Do lists what an operator can do.
-	Do []Advice `json:"do"`
+	Do []client.Advice `json:"do"`
 	// Taken lists recent revocations of the lock and of those below it, newest first.
 	Taken []admin.HistoryRecord `json:"taken_away,omitempty"`
 	// Unknown is the reason why Taken may be incomplete.
@@ -28,52 +29,33 @@ type Explained struct {
 	Read  client.ReadInfo     `json:"read"`
 }
 
-// WaiterSummary describes one waiting request.
-type WaiterSummary struct {
-	Waiter  client.WaiterID `json:"waiter"`
-	Says    string          `json:"says"`
-	Because []string        `json:"because"`
-}
-
-// Advice is a command and its effect.
-type Advice struct {
-	Command string `json:"command"`
-	Does    string `json:"does"`
-}
-
-// Explain turns an explanation into sentences. around has the locks above and below that are in the way of an exclusive
-// request.
-func Explain(x *client.Explanation, read client.ReadInfo, around ...client.LockInfo) Explained {
-	t := &explainer{Explanation: x, path: x.Lock.Path, around: around, sessions: map[client.SessionID]client.SessionInfo{}}
-	for _, s := range x.Sessions {
-		t.sessions[s.Session] = s
-	}
-	facts := *x
+// Explain prepares the answer of client.Client.Describe for printing.
+func Explain(x *client.Explanation) Explained {
+	d, facts := cmp.Or(x.Description, &client.Description{}), *x
 	facts.Waiters, facts.Sessions = nonNil(x.Waiters), nonNil(x.Sessions)
-	out := Explained{Path: t.path, Now: t.state(), Order: t.order(), Facts: &facts, Read: read}
-	out.Holders, out.Waiters = []HolderSummary{}, []WaiterSummary{}
-	for _, g := range t.grants() {
-		out.Holders = append(out.Holders, t.holder(g))
+	return Explained{
+		Path: x.Lock.Path, Summary: d.Summary, Order: d.Order, Holders: nonNil(d.Holders), Waiters: nonNil(d.Requests), Do: nonNil(d.Advice),
+		Facts: &facts, Read: x.Read,
 	}
-	for i := range x.Waiters {
-		w := &x.Waiters[i]
-		words := WaiterSummary{Waiter: w.Waiter, Says: t.waits(i, w), Because: []string{}}
-		for k := range w.Blockers {
-			words.Because = append(words.Because, t.because(w, &w.Blockers[k]))
+}
+
+// holder prints the description of a grant, and adds the local time of day.
+func (p *page) holder(h *client.DescribedHolder, read *client.ReadInfo) {
+	p.printf("   - %s\n     %s\n", h.Says, h.Outlook)
+	detail := func(name, text string) {
+		if text != "" {
+			p.printf("     %-14s %s\n", name+":", text)
 		}
-		if w.More {
-			words.Because = append(words.Because, "more of the same kind")
-		}
-		if w.Hidden {
-			words.Because = append(words.Because, "a holder or a request that you may not see is in its way: ask an operator")
-		}
-		if len(words.Because) == 0 {
-			words.Because = append(words.Because, "nothing blocks it any more: the next log entry grants it")
-		}
-		out.Waiters = append(out.Waiters, words)
 	}
-	out.Do = nonNil(t.advice())
-	return out
+	if since := read.At(h.Grant.SinceTime); !since.IsZero() {
+		detail("Since", since.Local().Format(time.DateTime))
+	}
+	detail("Link", h.Grant.Link)
+	detail("Trace", h.Grant.TraceID)
+	if h.MayRevoke {
+		detail("--force", h.IfAsked)
+		detail("--force --now", h.IfTaken)
+	}
 }
 
 // WriteExplained prints why requests are waiting.
@@ -82,15 +64,15 @@ func WriteExplained(w io.Writer, f Format, x Explained) error {
 		return documentWithTimes(w, f, x, x.Read.At)
 	}
 	var p page
-	p.printf("%s %s.\n", x.Path, x.Now)
+	p.printf("%s\n", x.Summary)
 	if len(x.Waiters) > 0 {
-		p.printf("%s.\n", x.Order)
+		p.printf("%s\n", x.Order)
 	}
 	if len(x.Holders) > 0 {
 		p.printf("\nHeld by:\n")
 	}
-	for _, h := range x.Holders {
-		p.printf("   - %s\n", h.Says)
+	for i := range x.Holders {
+		p.holder(&x.Holders[i], &x.Read)
 	}
 	for i, q := range x.Waiters {
 		p.printf("\n%d. %s, because\n", i+1, q.Says)

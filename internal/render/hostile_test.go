@@ -30,8 +30,8 @@ var writers = map[string]any{
 	"WriteAccess": WriteAccess, "WriteAccessChange": WriteAccessChange, "WriteAccessTest": WriteAccessTest,
 	"WritePassword": WritePassword, "WritePasswords": WritePasswords,
 	"WriteBackup": WriteBackup, "WriteConfig": WriteConfig, "WriteEvent": WriteEvent, "WriteGap": WriteGap,
-	"WriteExplained": func(w io.Writer, f Format, x *client.Explanation, read client.ReadInfo) error {
-		return WriteExplained(w, f, Explain(x, read))
+	"WriteExplained": func(w io.Writer, f Format, x *client.Explanation) error {
+		return WriteExplained(w, f, Explain(x))
 	},
 	"Held": func(w io.Writer, _ Format, x *client.Explanation) error { return Fprintf(w, "%s\n", Held(x)) },
 	"Blocked": func(w io.Writer, _ Format, x *client.Explanation, waiter *client.ExplainedWaiter) error {

@@ -59,19 +59,6 @@ func ifLeased(x *client.Explanation, g *client.GrantInfo) string {
 	return ""
 }
 
-// leaseReleaseAdvice explains what happens if an operator frees the lock of a lease.
-func leaseReleaseAdvice(g *client.GrantInfo, now client.LogTime) string {
-	text := "The lease " + leaseEnds(g, now) + ". "
-	switch {
-	case g.Until == 0:
-		return text + "The service cannot tell whether its holder is still running. If you know that it has ended, free the lock with --now."
-	case g.Revocation != 0:
-		return text + "Its holder may act until then, so wait."
-	default:
-		return text + "If you free the lock, its holder learns of that at its next extension, and may act until the end."
-	}
-}
-
 // ttlOf formats the TTL of a session or a lease.
 func ttlOf(ttl time.Duration) string { return cmp.Or(onlyIf(ttl > 0, span(ttl)), "none") }
 

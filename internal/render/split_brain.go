@@ -1,10 +1,8 @@
 package render
 
 import (
-	"slices"
-
 	"lockstep/client/admin"
-	"lockstep/internal/quote"
+	"lockstep/internal/diagnosis"
 )
 
 // SplitBrain is a split brain, with the node that reports it.
@@ -25,42 +23,14 @@ func splitBrains(nodes []Node) (all []SplitBrain) {
 	return all
 }
 
-// outlier returns the node that differs from several others, if no other two nodes differ. Otherwise it returns "".
-func (c *Cluster) outlier() string {
-	pairs := map[[2]string]bool{}
-	for _, s := range c.SplitBrain {
-		if s.Kind == "diverged_replica" {
-			pairs[[2]string{min(s.Node, s.ReportedBy), max(s.Node, s.ReportedBy)}] = true
-		}
-	}
-	counts := map[string]int{}
-	for pair := range pairs {
-		counts[pair[0]]++
-		counts[pair[1]]++
-	}
-	for node, count := range counts {
-		if count > 1 && count == len(pairs) {
-			return node
-		}
-	}
-	return ""
-}
-
 func (p *page) splitBrain(c Cluster) {
 	if len(c.SplitBrain) == 0 {
 		return
 	}
-	var details []string
-	for _, s := range c.SplitBrain {
-		details = append(details, s.Detail)
-	}
-	slices.Sort(details)
+	details, remedy := diagnosis.SplitBrain(c.message())
 	p.printf("\n")
-	for _, detail := range slices.Compact(details) {
-		p.printf("SPLIT BRAIN: %s.\n", quote.Text(detail))
+	for _, detail := range details {
+		p.printf("SPLIT BRAIN: %s.\n", detail)
 	}
-	if node := c.outlier(); node != "" {
-		p.printf("Only %s differs from the others: stop it now.\n", node)
-	}
-	p.printf("See \"Split brain\" in docs/repair.md.\n")
+	p.printf("%s\n", remedy)
 }

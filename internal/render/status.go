@@ -2,19 +2,15 @@ package render
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 	"slices"
 	"time"
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/internal/diagnosis"
 	"lockstep/internal/point"
-	"lockstep/internal/quote"
 )
-
-// checkPorts is the advice for nodes that answer this client, but not each other. Clients prefer TCP, and nodes UDP.
-const checkPorts = "check UDP and TCP between them, and their setting `transport`"
 
 // Node is the status of one node in `lockstep status`.
 type Node struct {
@@ -53,7 +49,7 @@ type Cluster struct {
 // NewCluster combines the answers of the nodes.
 func NewCluster(nodes []Node) Cluster {
 	c := Cluster{Nodes: nodes, SplitBrain: splitBrains(nodes)}
-	var furthest, term uint64
+	var furthest uint64
 	for i, n := range nodes {
 		if n.Status == nil {
 			continue
@@ -66,13 +62,9 @@ func NewCluster(nodes []Node) Cluster {
 		if n.Status.Waits != "" {
 			nodes[i].Problem = n.Status.Waits
 		}
-		// A deposed leader may not know it yet, so the leader with the highest term counts.
-		if n.Status.Serving && n.Status.Quorum && n.Status.Term >= term {
-			c.Quorum = true
-			c.Leader = n.Node
-			term = n.Status.Term
-		}
 	}
+	c.Leader = diagnosis.Leader(c.message())
+	c.Quorum = c.Leader != ""
 	members, replicas := make(map[string]bool), make(map[string]bool)
 	for i, n := range nodes {
 		if n.Status == nil {
@@ -115,18 +107,11 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 	}
 	t := newTable("NODE", "ADDRESS", "ROLE", "TERM>", "POSITION>", "LAG>", "SNAPSHOT>", "UP>", "CERTIFICATE", "VERSION")
 	var leader *admin.Status
-	answering, voters := 0, 0
 	for _, n := range c.Nodes {
 		s := n.Status
-		if !n.Replica {
-			voters++
-		}
 		if s == nil {
 			t.add(n.Node, n.Address, cmp.Or(onlyIf(n.OtherProtocol, "other protocol"), "no answer"))
 			continue
-		}
-		if !n.Replica {
-			answering++
 		}
 		if n.Node == c.Leader {
 			leader = s
@@ -171,39 +156,10 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 	case c.Cluster == "":
 		p.printf("No node answers. If the nodes are far away or busy, raise --timeout. Otherwise start the cluster, or point to it with\n" +
 			"--endpoints or --data.\n")
-	case c.ClusterID == "":
-		p.printf("Cluster %s has not been formed yet: %d of %d nodes answer.\n", c.Cluster, answering, voters)
-	case 2*answering > voters && c.tooFar() != "":
-		p.printf("No leader, although %d of %d voters answer: they are too far apart for their timeouts, as the warning says. "+
-			"Until that is changed,\nlocks can be neither taken nor released.\n",
-			answering, voters)
-	case 2*answering > voters && slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Status != nil && n.Status.Waits != "" }):
-		p.printf("No leader yet. The lines above say what the nodes wait for. Until then, locks can be neither taken nor released.\n")
-	case 2*answering > voters:
-		p.printf("No leader right now, but %d of %d voters answer. They are electing one; check again in a few seconds. Until then,\n"+
-			"locks can be neither taken nor released, and holders keep theirs while they are valid.\n"+
-			"If this persists, the nodes cannot reach each other: "+checkPorts+".\n",
-			answering, voters)
 	default:
-		p.printf("No quorum: %d of %d voters answer, and none of them is the leader. Locks can be neither taken nor released,\n"+
-			"and holders lose theirs when their validity ends. Start a majority of the nodes, each with its own disk,\n"+
-			"or let them reach each other again.\n",
-			answering, voters)
+		what, remedy := diagnosis.Outage(c.message())
+		p.printf("%s\n%s\n", what, remedy)
 	}
 	p.splitBrain(c)
 	return p.print(w)
-}
-
-// backupState says when a node wrote its last backup, and why it cannot write another one.
-func backupState(node string, b *admin.ScheduledBackups, now time.Time) string {
-	last := "none yet"
-	if b.Last != nil {
-		last = span(now.Sub(*b.Last)) + " ago"
-	} else if b.Problem != "" { // the node may be unable to read the directory
-		last = "none that the node knows of"
-	}
-	if b.Problem != "" {
-		return fmt.Sprintf("%s CANNOT WRITE BACKUPS to %s: %s. The last one: %s.", node, b.Directory, quote.Text(b.Problem), last)
-	}
-	return fmt.Sprintf("%s writes backups to %s. The last one: %s.", node, b.Directory, last)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"lockstep/internal/phrase"
 	"lockstep/internal/quote"
 )
 
@@ -76,13 +77,7 @@ func (p *page) table(t *table) {
 	}
 }
 
-// onlyIf returns text if the condition holds, and otherwise "".
-func onlyIf(condition bool, text string) string {
-	if condition {
-		return text
-	}
-	return ""
-}
+func onlyIf(condition bool, text string) string { return phrase.If(condition, text) }
 
 // integer is any type in which answers count things.
 type integer interface{ ~int | ~uint32 | ~uint64 }
@@ -92,31 +87,8 @@ func number[N integer](n N) string { return strconv.FormatUint(uint64(n), 10) }
 // unlessZero formats n, or returns "" if it is 0.
 func unlessZero[N integer](n N) string { return onlyIf(n != 0, number(n)) }
 
-func counted[N integer](n N, noun string) string { return number(n) + " " + noun + onlyIf(n != 1, "s") }
+func counted[N integer](n N, noun string) string { return phrase.Count(n, noun) }
 
 func onOff(on bool) string { return cmp.Or(onlyIf(on, "on"), "off") }
 
-// span formats a duration with its two largest units.
-func span(d time.Duration) string {
-	switch {
-	case d < 0:
-		return "0s"
-	case d < time.Second:
-		return fmt.Sprintf("%dms", d.Milliseconds())
-	case d < 10*time.Second:
-		return strings.Replace(fmt.Sprintf("%.1fs", d.Truncate(100*time.Millisecond).Seconds()), ".0s", "s", 1)
-	case d < time.Minute:
-		return fmt.Sprintf("%ds", d/time.Second)
-	case d < time.Hour:
-		return inUnits(d, time.Minute, "m", time.Second, "s")
-	case d < 24*time.Hour:
-		return inUnits(d, time.Hour, "h", time.Minute, "m")
-	default:
-		return inUnits(d, 24*time.Hour, "d", time.Hour, "h")
-	}
-}
-
-func inUnits(d, large time.Duration, largeName string, small time.Duration, smallName string) string {
-	rest := int(d % large / small)
-	return number(int(d/large)) + largeName + onlyIf(rest > 0, number(rest)+smallName)
-}
+func span(d time.Duration) string { return phrase.Span(d) }

@@ -8,6 +8,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/internal/access"
+	"lockstep/internal/phrase"
 )
 
 // Usage is the output of `lockstep acl usage`.
@@ -49,7 +50,7 @@ func usageTable(principals []PrincipalUsage) *table {
 	for _, p := range principals {
 		t.add(p.Principal, ofQuota(p.Sessions, p.Quota.Sessions), number(p.Leases),
 			ofQuota(p.Locks, p.Quota.Locks), ofQuota(p.Waiters, p.Quota.Waiters),
-			number(p.Leftovers), number(p.Values), number(p.Rules), Size(int64(p.Memory+p.ValueBytes)), perSecond(p.Requests), p.Busiest)
+			number(p.Leftovers), number(p.Values), number(p.Rules), phrase.Size(int64(p.Memory+p.ValueBytes)), perSecond(p.Requests), p.Busiest)
 	}
 	t.column("LEASES>", slices.ContainsFunc(principals, func(p PrincipalUsage) bool { return p.Leases > 0 }))
 	return t

@@ -50,6 +50,8 @@ type Answers interface {
 	History(ctx context.Context, q *lockstepv1.ListHistory, done func(*lockstepv1.History, *lockstepv1.Problem))
 	// Abilities returns what this node says about its program, its certificate and its state.
 	Abilities() *lockstepv1.AbilitiesReply
+	// ProbedStatus returns this node's status, or nil if Raft has not loaded its state yet. It may block briefly.
+	ProbedStatus() *lockstepv1.Status
 }
 
 // Caller sends requests to other nodes and answers theirs, over one stream per node. All methods
@@ -230,6 +232,15 @@ func (a *Caller) answer(ctx context.Context, writer *transport.FrameWriter, q *l
 	case *lockstepv1.PeerRequest_View:
 		view := a.answers.View()
 		return view == nil || writer.TryEnqueueMessage(&lockstepv1.PeerReply{Id: q.GetId(), Body: &lockstepv1.PeerReply_View{View: view}}) == nil
+	case *lockstepv1.PeerRequest_Status:
+		go func() { // the stream carries urgent requests, too
+			reply := &lockstepv1.PeerReply{Id: q.GetId()}
+			if status := a.answers.ProbedStatus(); status != nil {
+				reply.Body = &lockstepv1.PeerReply_Status{Status: status}
+			}
+			_ = writer.TryEnqueueMessage(reply) // a caller that does not read will ask again
+		}()
+		return true
 	case *lockstepv1.PeerRequest_History:
 		a.answers.History(ctx, body.History, func(found *lockstepv1.History, problem *lockstepv1.Problem) {
 			reply := &lockstepv1.PeerReply{Id: q.GetId(), Body: &lockstepv1.PeerReply_History{History: found}}

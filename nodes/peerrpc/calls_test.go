@@ -35,6 +35,8 @@ func (n *node) History(_ context.Context, q *lockstepv1.ListHistory, done func(*
 	done(&lockstepv1.History{Records: [][]byte{[]byte(q.GetPrefix())}}, nil)
 }
 
+func (n *node) ProbedStatus() *lockstepv1.Status { return nil }
+
 func (n *node) Abilities() *lockstepv1.AbilitiesReply { return nil }
 
 func (n *node) View() *lockstepv1.ViewReply {

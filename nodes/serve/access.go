@@ -148,7 +148,7 @@ func (q *request) checkAccess() *engine.Refused {
 		}
 		return forbid("%q has no rights anywhere: ask an operator for rights", q.Principal())
 	case affectsOthers:
-		if list := q.server.ACL(); list != nil && len(list.Rules) > 0 || q.operator() {
+		if q.mayAffectOthers() {
 			return nil
 		}
 	case operatorsOnly:
@@ -157,6 +157,12 @@ func (q *request) checkAccess() *engine.Refused {
 		}
 	}
 	return forbid("%q is not an operator of this cluster: ask one, or use an operator's certificate", q.Principal())
+}
+
+// mayAffectOthers reports whether the node leaves the principal's requests with affectsOthers to the engine.
+func (q *request) mayAffectOthers() bool {
+	list := q.server.ACL()
+	return list != nil && len(list.Rules) > 0 || q.operator()
 }
 
 // usesOwnSecret reports whether the command concerns a session or a lease from the time when its principal had rights.

@@ -5,6 +5,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/nodes/describe"
 	"lockstep/nodes/wire"
 )
 
@@ -48,9 +49,36 @@ func explain(q *request) {
 			}
 		}
 	}
-	sessions, describe := v.SessionsAt(mentioned), q.describe()
+	var neighbors engine.Neighbors
+	if q.frame.GetExplain().GetDescribe() {
+		neighbors = v.Neighbors(q.path, describe.MaxHolders-len(lock.Holders))
+	}
+	for _, h := range neighbors.Holders {
+		mention(h.Session)
+	}
+	sessions, translate := v.SessionsAt(mentioned), q.describe()
 	for i := range sessions {
-		out.Sessions = append(out.Sessions, describe(&sessions[i]))
+		out.Sessions = append(out.Sessions, translate(&sessions[i]))
+	}
+	if q.frame.GetExplain().GetDescribe() {
+		out.Description = describe.Lock(q.facts(out, &lock, neighbors))
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Explanation{Explanation: out}})
+}
+
+// facts collects what a description needs.
+func (q *request) facts(x *lockstepv1.Explanation, lock *engine.LockInfo, neighbors engine.Neighbors) describe.Facts {
+	facts := describe.Facts{Explanation: x, Neighbors: neighbors, Principal: q.Principal(), Operator: q.operator()}
+	for _, g := range slices.Concat(lock.Holders[:min(len(lock.Holders), describe.MaxHolders)], neighbors.Holders) {
+		held := wire.Grant(&g)
+		held.Lease = q.view.IsLease(g.Session)
+		facts.Holders = append(facts.Holders, held)
+	}
+	permitted := q.mayAffectOthers()
+	facts.Details = func(path string, token engine.Token) engine.GrantDetails {
+		details := q.view.GrantDetails(path, token)
+		details.MayRevoke = details.MayRevoke && permitted
+		return details
+	}
+	return facts
 }

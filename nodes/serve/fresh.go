@@ -160,6 +160,13 @@ type proof struct {
 // prove returns after an attempt, begun after this call, to prove how fresh this node's state is.
 // The result says why the attempt failed, and is empty if it succeeded.
 func (s *Server) prove() (problem string) {
+	p := s.startProof()
+	<-p.done
+	return p.problem
+}
+
+// startProof is like prove, but does not wait.
+func (s *Server) startProof() *proof {
 	s.proofs.mu.Lock()
 	if s.proofs.next == nil {
 		s.proofs.next = &proof{done: make(chan struct{})}
@@ -170,8 +177,7 @@ func (s *Server) prove() (problem string) {
 	if first {
 		go s.runProofs()
 	}
-	<-p.done
-	return p.problem
+	return p
 }
 
 func (s *Server) runProofs() {

@@ -138,6 +138,9 @@ func (q *request) awaitFresh() (problem *lockstepv1.Problem) {
 	case q.row.consistency == quorumProbed:
 		s.probeQuorum()
 		return nil
+	case q.row.consistency == surveyed:
+		s.survey()
+		return nil
 	case q.row.consistency == rightsKnown:
 		return s.checkACLKnown()
 	}

@@ -151,6 +151,7 @@ type Server struct {
 	// largeSlots limits how many large replies are prepared at once, and is fair among principals.
 	largeSlots *share.FairSemaphore
 	proofs     proofs
+	surveys    surveys
 	// backupLock is held while the node writes a backup.
 	backupLock chan struct{}
 	// report and meter may be nil. reporting is set while a client receives a report.

@@ -23,14 +23,19 @@ func (s *Server) probeQuorum() {
 func status(q *request) {
 	st := q.server.Status()
 	if !q.conn.rights(q.server).May(rights.Read, "/") {
-		st.Sessions, st.Leases, st.Locks, st.Waiters, st.Values, st.LastToken = 0, 0, 0, 0, 0, 0
-		st.Digest, st.DigestIndex = "", 0
-		st.Clients, st.Requests = 0, 0
-		st.Backups = nil
-		st.DiskFree, st.AuditLost = nil, 0
-		st.CountsHidden = true
+		hideCounts(st)
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Status{Status: st}})
+}
+
+// hideCounts removes what only principals that may read everything may see.
+func hideCounts(st *lockstepv1.Status) {
+	st.Sessions, st.Leases, st.Locks, st.Waiters, st.Values, st.LastToken = 0, 0, 0, 0, 0, 0
+	st.Digest, st.DigestIndex = "", 0
+	st.Clients, st.Requests = 0, 0
+	st.Backups = nil
+	st.DiskFree, st.AuditLost = nil, 0
+	st.CountsHidden = true
 }
 
 // Status returns what this node knows about itself and the cluster. Quorum is set if a quorum

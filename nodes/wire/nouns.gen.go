@@ -507,6 +507,7 @@ func Deadlock(in *engine.Deadlock) (out *lockstepv1.Deadlock) {
 		}
 	}
 	out.Length = in.Length
+	finishDeadlock(out, in)
 	return out
 }
 
@@ -536,6 +537,7 @@ func toInTheWay(in *engine.InTheWay) (out *lockstepv1.InTheWay) {
 	out.TakeoverWaitNs = uint64(in.TakeoverWait)
 	out.LockDelay = toLockDelay(in.LockDelay)
 	out.Ahead = Waiter(in.Ahead)
+	out.Nested = in.Nested
 	return out
 }
 

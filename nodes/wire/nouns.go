@@ -43,6 +43,12 @@ func finishEvent(m *lockstepv1.Event, e *engine.Event) {
 	}
 }
 
+func finishDeadlock(m *lockstepv1.Deadlock, d *engine.Deadlock) {
+	for i, label := range d.Labels {
+		m.Links[i].Label = label
+	}
+}
+
 func finishUsage(m *lockstepv1.Usage, u engine.Usage) { m.Locks = u.Grants + u.Wanted + u.Leftovers }
 
 // Position translates a position.

@@ -1219,6 +1219,7 @@ type ClientFrame struct {
 	//	*ClientFrame_SendHeartbeats
 	//	*ClientFrame_ListMembers
 	//	*ClientFrame_ChangeMember
+	//	*ClientFrame_GetCluster
 	//	*ClientFrame_ListHistory
 	//	*ClientFrame_SetAcl
 	//	*ClientFrame_GetAcl
@@ -1528,6 +1529,15 @@ func (x *ClientFrame) GetChangeMember() *ChangeMember {
 	return nil
 }
 
+func (x *ClientFrame) GetGetCluster() *GetCluster {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_GetCluster); ok {
+			return x.GetCluster
+		}
+	}
+	return nil
+}
+
 func (x *ClientFrame) GetListHistory() *ListHistory {
 	if x != nil {
 		if x, ok := x.Body.(*ClientFrame_ListHistory); ok {
@@ -1730,6 +1740,10 @@ type ClientFrame_ChangeMember struct {
 	ChangeMember *ChangeMember `protobuf:"bytes,61,opt,name=change_member,json=changeMember,proto3,oneof"`
 }
 
+type ClientFrame_GetCluster struct {
+	GetCluster *GetCluster `protobuf:"bytes,62,opt,name=get_cluster,json=getCluster,proto3,oneof"`
+}
+
 type ClientFrame_ListHistory struct {
 	ListHistory *ListHistory `protobuf:"bytes,85,opt,name=list_history,json=listHistory,proto3,oneof"`
 }
@@ -1824,6 +1838,8 @@ func (*ClientFrame_ListMembers) isClientFrame_Body() {}
 
 func (*ClientFrame_ChangeMember) isClientFrame_Body() {}
 
+func (*ClientFrame_GetCluster) isClientFrame_Body() {}
+
 func (*ClientFrame_ListHistory) isClientFrame_Body() {}
 
 func (*ClientFrame_SetAcl) isClientFrame_Body() {}
@@ -1885,6 +1901,7 @@ type NodeFrame struct {
 	//	*NodeFrame_Revoked
 	//	*NodeFrame_HeartbeatReply
 	//	*NodeFrame_MemberList
+	//	*NodeFrame_Cluster
 	//	*NodeFrame_History
 	//	*NodeFrame_Acl
 	//	*NodeFrame_LeftoverList
@@ -2170,6 +2187,15 @@ func (x *NodeFrame) GetMemberList() *MemberList {
 	return nil
 }
 
+func (x *NodeFrame) GetCluster() *Cluster {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_Cluster); ok {
+			return x.Cluster
+		}
+	}
+	return nil
+}
+
 func (x *NodeFrame) GetHistory() *History {
 	if x != nil {
 		if x, ok := x.Body.(*NodeFrame_History); ok {
@@ -2327,6 +2353,10 @@ type NodeFrame_MemberList struct {
 	MemberList *MemberList `protobuf:"bytes,60,opt,name=member_list,json=memberList,proto3,oneof"`
 }
 
+type NodeFrame_Cluster struct {
+	Cluster *Cluster `protobuf:"bytes,62,opt,name=cluster,proto3,oneof"`
+}
+
 type NodeFrame_History struct {
 	History *History `protobuf:"bytes,85,opt,name=history,proto3,oneof"`
 }
@@ -2398,6 +2428,8 @@ func (*NodeFrame_Revoked) isNodeFrame_Body() {}
 func (*NodeFrame_HeartbeatReply) isNodeFrame_Body() {}
 
 func (*NodeFrame_MemberList) isNodeFrame_Body() {}
+
+func (*NodeFrame_Cluster) isNodeFrame_Body() {}
 
 func (*NodeFrame_History) isNodeFrame_Body() {}
 
@@ -8212,7 +8244,9 @@ type InTheWay struct {
 	TakeoverWaitNs uint64     `protobuf:"varint,5,opt,name=takeover_wait_ns,json=takeoverWaitNs,proto3" json:"takeover_wait_ns,omitempty"`
 	LockDelay      *LockDelay `protobuf:"bytes,6,opt,name=lock_delay,json=lockDelay,proto3" json:"lock_delay,omitempty"`
 	// The first waiter ahead of the request at that lock.
-	Ahead         *Waiter `protobuf:"bytes,7,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	Ahead *Waiter `protobuf:"bytes,7,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	// The request for waits_for belongs to a session that is nested in the holder.
+	Nested        bool `protobuf:"varint,8,opt,name=nested,proto3" json:"nested,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8294,6 +8328,13 @@ func (x *InTheWay) GetAhead() *Waiter {
 		return x.Ahead
 	}
 	return nil
+}
+
+func (x *InTheWay) GetNested() bool {
+	if x != nil {
+		return x.Nested
+	}
+	return false
 }
 
 // GetACL asks for the access control list. The response is ACL. A principal that is not an operator gets
@@ -12362,6 +12403,50 @@ func (x *GetStatusResponse) GetStatus() *Status {
 	return nil
 }
 
+type GetClusterResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cluster       *Cluster               `protobuf:"bytes,62,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetClusterResponse) Reset() {
+	*x = GetClusterResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetClusterResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetClusterResponse) ProtoMessage() {}
+
+func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetClusterResponse.ProtoReflect.Descriptor instead.
+func (*GetClusterResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
+}
+
+func (x *GetClusterResponse) GetCluster() *Cluster {
+	if x != nil {
+		return x.Cluster
+	}
+	return nil
+}
+
 type ListMembersResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	MemberList    *MemberList            `protobuf:"bytes,60,opt,name=member_list,json=memberList,proto3" json:"member_list,omitempty"`
@@ -12371,7 +12456,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12383,7 +12468,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12396,7 +12481,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -12415,7 +12500,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12427,7 +12512,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12440,7 +12525,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -12459,7 +12544,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12471,7 +12556,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12484,7 +12569,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -12503,7 +12588,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12515,7 +12600,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12528,7 +12613,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -12548,7 +12633,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12560,7 +12645,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12602,14 +12687,16 @@ type Description_Holder struct {
 	IfAsked string `protobuf:"bytes,4,opt,name=if_asked,json=ifAsked,proto3" json:"if_asked,omitempty"`
 	IfTaken string `protobuf:"bytes,5,opt,name=if_taken,json=ifTaken,proto3" json:"if_taken,omitempty"`
 	// The principal of the request may revoke the grant.
-	MayRevoke     bool `protobuf:"varint,6,opt,name=may_revoke,json=mayRevoke,proto3" json:"may_revoke,omitempty"`
+	MayRevoke bool `protobuf:"varint,6,opt,name=may_revoke,json=mayRevoke,proto3" json:"may_revoke,omitempty"`
+	// The lock for which the holder waits, itself or in a nested session, or empty.
+	WaitsFor      string `protobuf:"bytes,7,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Description_Holder) Reset() {
 	*x = Description_Holder{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12621,7 +12708,7 @@ func (x *Description_Holder) String() string {
 func (*Description_Holder) ProtoMessage() {}
 
 func (x *Description_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12679,6 +12766,13 @@ func (x *Description_Holder) GetMayRevoke() bool {
 	return false
 }
 
+func (x *Description_Holder) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
+}
+
 type Description_Request struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Waiter uint64                 `protobuf:"varint,1,opt,name=waiter,proto3" json:"waiter,omitempty"`
@@ -12691,7 +12785,7 @@ type Description_Request struct {
 
 func (x *Description_Request) Reset() {
 	*x = Description_Request{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12703,7 +12797,7 @@ func (x *Description_Request) String() string {
 func (*Description_Request) ProtoMessage() {}
 
 func (x *Description_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12753,7 +12847,7 @@ type Cluster_Node struct {
 
 func (x *Cluster_Node) Reset() {
 	*x = Cluster_Node{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12765,7 +12859,7 @@ func (x *Cluster_Node) String() string {
 func (*Cluster_Node) ProtoMessage() {}
 
 func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12816,7 +12910,7 @@ type Cluster_Finding struct {
 
 func (x *Cluster_Finding) Reset() {
 	*x = Cluster_Finding{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12828,7 +12922,7 @@ func (x *Cluster_Finding) String() string {
 func (*Cluster_Finding) ProtoMessage() {}
 
 func (x *Cluster_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12936,7 +13030,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"cluster_id\x18\b \x01(\tR\tclusterId\x12=\n" +
 	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\x12\x12\n" +
 	"\x04load\x18\n" +
-	" \x01(\rR\x04load\"\xe0\x11\n" +
+	" \x01(\rR\x04load\"\x9c\x12\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rtrace_context\x18\x12 \x01(\fR\ftraceContext\x12=\n" +
@@ -12973,7 +13067,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"shortenTtl\x12F\n" +
 	"\x0fsend_heartbeats\x18d \x01(\v2\x1b.lockstep.v1.SendHeartbeatsH\x00R\x0esendHeartbeats\x12=\n" +
 	"\flist_members\x18< \x01(\v2\x18.lockstep.v1.ListMembersH\x00R\vlistMembers\x12@\n" +
-	"\rchange_member\x18= \x01(\v2\x19.lockstep.v1.ChangeMemberH\x00R\fchangeMember\x12=\n" +
+	"\rchange_member\x18= \x01(\v2\x19.lockstep.v1.ChangeMemberH\x00R\fchangeMember\x12:\n" +
+	"\vget_cluster\x18> \x01(\v2\x17.lockstep.v1.GetClusterH\x00R\n" +
+	"getCluster\x12=\n" +
 	"\flist_history\x18U \x01(\v2\x18.lockstep.v1.ListHistoryH\x00R\vlistHistory\x12.\n" +
 	"\aset_acl\x18F \x01(\v2\x13.lockstep.v1.SetACLH\x00R\x06setAcl\x12.\n" +
 	"\aget_acl\x18G \x01(\v2\x13.lockstep.v1.GetACLH\x00R\x06getAcl\x12C\n" +
@@ -12986,7 +13082,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vchange_keys\x18| \x01(\v2\x17.lockstep.v1.ChangeKeysH\x00R\n" +
 	"changeKeys\x12=\n" +
 	"\fshare_script\x18} \x01(\v2\x18.lockstep.v1.ShareScriptH\x00R\vshareScriptB\x06\n" +
-	"\x04body\"\xec\r\n" +
+	"\x04body\"\x9e\x0e\n" +
 	"\tNodeFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\asession\x18\x13 \x01(\x04R\asession\x12\x1a\n" +
@@ -13018,6 +13114,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x0fheartbeat_reply\x18d \x01(\v2\x1b.lockstep.v1.HeartbeatReplyH\x00R\x0eheartbeatReply\x12:\n" +
 	"\vmember_list\x18< \x01(\v2\x17.lockstep.v1.MemberListH\x00R\n" +
 	"memberList\x120\n" +
+	"\acluster\x18> \x01(\v2\x14.lockstep.v1.ClusterH\x00R\acluster\x120\n" +
 	"\ahistory\x18U \x01(\v2\x14.lockstep.v1.HistoryH\x00R\ahistory\x12$\n" +
 	"\x03acl\x18F \x01(\v2\x10.lockstep.v1.ACLH\x00R\x03acl\x12@\n" +
 	"\rleftover_list\x18n \x01(\v2\x19.lockstep.v1.LeftoverListH\x00R\fleftoverList\x12-\n" +
@@ -13480,13 +13577,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\awaiters\x18\x03 \x03(\v2\x1c.lockstep.v1.ExplainedWaiterR\awaiters\x124\n" +
 	"\bsessions\x18\x04 \x03(\v2\x18.lockstep.v1.SessionInfoR\bsessions\x12)\n" +
 	"\x04info\x18\x05 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12:\n" +
-	"\vdescription\x18\x06 \x01(\v2\x18.lockstep.v1.DescriptionR\vdescription\"\xec\x03\n" +
+	"\vdescription\x18\x06 \x01(\v2\x18.lockstep.v1.DescriptionR\vdescription\"\x89\x04\n" +
 	"\vDescription\x12\x18\n" +
 	"\asummary\x18\x01 \x01(\tR\asummary\x12\x14\n" +
 	"\x05order\x18\x02 \x01(\tR\x05order\x129\n" +
 	"\aholders\x18\x03 \x03(\v2\x1f.lockstep.v1.Description.HolderR\aholders\x12<\n" +
 	"\brequests\x18\x04 \x03(\v2 .lockstep.v1.Description.RequestR\brequests\x12+\n" +
-	"\x06advice\x18\x05 \x03(\v2\x13.lockstep.v1.AdviceR\x06advice\x1a\xb5\x01\n" +
+	"\x06advice\x18\x05 \x03(\v2\x13.lockstep.v1.AdviceR\x06advice\x1a\xd2\x01\n" +
 	"\x06Holder\x12(\n" +
 	"\x05grant\x18\x01 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12\x12\n" +
 	"\x04says\x18\x02 \x01(\tR\x04says\x12\x18\n" +
@@ -13494,7 +13591,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\bif_asked\x18\x04 \x01(\tR\aifAsked\x12\x19\n" +
 	"\bif_taken\x18\x05 \x01(\tR\aifTaken\x12\x1d\n" +
 	"\n" +
-	"may_revoke\x18\x06 \x01(\bR\tmayRevoke\x1aO\n" +
+	"may_revoke\x18\x06 \x01(\bR\tmayRevoke\x12\x1b\n" +
+	"\twaits_for\x18\a \x01(\tR\bwaitsFor\x1aO\n" +
 	"\aRequest\x12\x16\n" +
 	"\x06waiter\x18\x01 \x01(\x04R\x06waiter\x12\x12\n" +
 	"\x04says\x18\x02 \x01(\tR\x04says\x12\x18\n" +
@@ -13507,7 +13605,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
 	"in_the_way\x18\x02 \x03(\v2\x15.lockstep.v1.InTheWayR\binTheWay\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x16\n" +
-	"\x06hidden\x18F \x01(\bR\x06hidden\"\x9a\x02\n" +
+	"\x06hidden\x18F \x01(\bR\x06hidden\"\xb2\x02\n" +
 	"\bInTheWay\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12%\n" +
 	"\x04mode\x18\x02 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12*\n" +
@@ -13516,7 +13614,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x10takeover_wait_ns\x18\x05 \x01(\x04R\x0etakeoverWaitNs\x125\n" +
 	"\n" +
 	"lock_delay\x18\x06 \x01(\v2\x16.lockstep.v1.LockDelayR\tlockDelay\x12)\n" +
-	"\x05ahead\x18\a \x01(\v2\x13.lockstep.v1.WaiterR\x05ahead\"D\n" +
+	"\x05ahead\x18\a \x01(\v2\x13.lockstep.v1.WaiterR\x05ahead\x12\x16\n" +
+	"\x06nested\x18\b \x01(\bR\x06nested\"D\n" +
 	"\x06GetACL\x12:\n" +
 	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"\xf9\x02\n" +
 	"\x03ACL\x12-\n" +
@@ -13831,7 +13930,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x13ListHistoryResponse\x12.\n" +
 	"\ahistory\x18U \x01(\v2\x14.lockstep.v1.HistoryR\ahistory\"@\n" +
 	"\x11GetStatusResponse\x12+\n" +
-	"\x06status\x18\x11 \x01(\v2\x13.lockstep.v1.StatusR\x06status\"O\n" +
+	"\x06status\x18\x11 \x01(\v2\x13.lockstep.v1.StatusR\x06status\"D\n" +
+	"\x12GetClusterResponse\x12.\n" +
+	"\acluster\x18> \x01(\v2\x14.lockstep.v1.ClusterR\acluster\"O\n" +
 	"\x13ListMembersResponse\x128\n" +
 	"\vmember_list\x18< \x01(\v2\x17.lockstep.v1.MemberListR\n" +
 	"memberList\"P\n" +
@@ -13879,9 +13980,11 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\rListDeadlocks\x12\x1a.lockstep.v1.ListDeadlocks\x1a\".lockstep.v1.ListDeadlocksResponse\x12=\n" +
 	"\aExplain\x12\x14.lockstep.v1.Explain\x1a\x1c.lockstep.v1.ExplainResponse\x12I\n" +
 	"\vListHistory\x12\x18.lockstep.v1.ListHistory\x1a .lockstep.v1.ListHistoryResponse\x12;\n" +
-	"\x05Watch\x12\x17.lockstep.v1.StartWatch\x1a\x17.lockstep.v1.WatchFrame0\x012\xa8\x03\n" +
+	"\x05Watch\x12\x17.lockstep.v1.StartWatch\x1a\x17.lockstep.v1.WatchFrame0\x012\xf0\x03\n" +
 	"\x0eClusterService\x12C\n" +
-	"\tGetStatus\x12\x16.lockstep.v1.GetStatus\x1a\x1e.lockstep.v1.GetStatusResponse\x12I\n" +
+	"\tGetStatus\x12\x16.lockstep.v1.GetStatus\x1a\x1e.lockstep.v1.GetStatusResponse\x12F\n" +
+	"\n" +
+	"GetCluster\x12\x17.lockstep.v1.GetCluster\x1a\x1f.lockstep.v1.GetClusterResponse\x12I\n" +
 	"\vListMembers\x12\x18.lockstep.v1.ListMembers\x1a .lockstep.v1.ListMembersResponse\x12L\n" +
 	"\fChangeMember\x12\x19.lockstep.v1.ChangeMember\x1a!.lockstep.v1.ChangeMemberResponse\x12:\n" +
 	"\x06GetACL\x12\x13.lockstep.v1.GetACL\x1a\x1b.lockstep.v1.GetACLResponse\x12:\n" +
@@ -13901,7 +14004,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 157)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 158)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                      // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
@@ -14060,34 +14163,35 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*ExplainResponse)(nil),         // 154: lockstep.v1.ExplainResponse
 	(*ListHistoryResponse)(nil),     // 155: lockstep.v1.ListHistoryResponse
 	(*GetStatusResponse)(nil),       // 156: lockstep.v1.GetStatusResponse
-	(*ListMembersResponse)(nil),     // 157: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 158: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 159: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 160: lockstep.v1.SetACLResponse
-	(*OpenSession_Outer)(nil),       // 161: lockstep.v1.OpenSession.Outer
-	(*Description_Holder)(nil),      // 162: lockstep.v1.Description.Holder
-	(*Description_Request)(nil),     // 163: lockstep.v1.Description.Request
-	(*Cluster_Node)(nil),            // 164: lockstep.v1.Cluster.Node
-	(*Cluster_Finding)(nil),         // 165: lockstep.v1.Cluster.Finding
-	(*Member)(nil),                  // 166: lockstep.v1.Member
-	(*Problem)(nil),                 // 167: lockstep.v1.Problem
-	(*Refusal)(nil),                 // 168: lockstep.v1.Refusal
-	(*Position)(nil),                // 169: lockstep.v1.Position
-	(Mode)(0),                       // 170: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 171: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 172: lockstep.v1.Grant
-	(KeyAction)(0),                  // 173: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),             // 174: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 175: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 176: lockstep.v1.WaitOutcome
-	(*Event)(nil),                   // 177: lockstep.v1.Event
-	(*Lock)(nil),                    // 178: lockstep.v1.Lock
-	(Policy)(0),                     // 179: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 180: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 181: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 182: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 183: lockstep.v1.LockDelay
-	(*Attempts)(nil),                // 184: lockstep.v1.Attempts
+	(*GetClusterResponse)(nil),      // 157: lockstep.v1.GetClusterResponse
+	(*ListMembersResponse)(nil),     // 158: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 159: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 160: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 161: lockstep.v1.SetACLResponse
+	(*OpenSession_Outer)(nil),       // 162: lockstep.v1.OpenSession.Outer
+	(*Description_Holder)(nil),      // 163: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),     // 164: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),            // 165: lockstep.v1.Cluster.Node
+	(*Cluster_Finding)(nil),         // 166: lockstep.v1.Cluster.Finding
+	(*Member)(nil),                  // 167: lockstep.v1.Member
+	(*Problem)(nil),                 // 168: lockstep.v1.Problem
+	(*Refusal)(nil),                 // 169: lockstep.v1.Refusal
+	(*Position)(nil),                // 170: lockstep.v1.Position
+	(Mode)(0),                       // 171: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 172: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 173: lockstep.v1.Grant
+	(KeyAction)(0),                  // 174: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),             // 175: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 176: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 177: lockstep.v1.WaitOutcome
+	(*Event)(nil),                   // 178: lockstep.v1.Event
+	(*Lock)(nil),                    // 179: lockstep.v1.Lock
+	(Policy)(0),                     // 180: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 181: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 182: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 183: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 184: lockstep.v1.LockDelay
+	(*Attempts)(nil),                // 185: lockstep.v1.Attempts
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -14095,9 +14199,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	11,  // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	12,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	166, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	166, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	167, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	167, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	167, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	168, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	10,  // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	17,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	19,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -14126,313 +14230,318 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	57,  // 33: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
 	108, // 34: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
 	109, // 35: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
-	112, // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
-	107, // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
-	97,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
-	100, // 39: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
-	33,  // 40: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
-	34,  // 41: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
-	35,  // 42: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
-	36,  // 43: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
-	37,  // 44: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
-	41,  // 45: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	167, // 46: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	168, // 47: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
-	18,  // 48: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 49: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 50: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	25,  // 51: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
-	27,  // 52: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
-	28,  // 53: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
-	30,  // 54: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	51,  // 55: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	53,  // 56: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	56,  // 57: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	76,  // 58: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	79,  // 59: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	81,  // 60: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	120, // 61: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	70,  // 62: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	84,  // 63: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	86,  // 64: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	92,  // 65: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
-	45,  // 66: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
-	47,  // 67: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	59,  // 68: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	110, // 69: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	114, // 70: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	98,  // 71: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	101, // 72: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
-	43,  // 73: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
-	39,  // 74: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
-	42,  // 75: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	169, // 76: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	161, // 77: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	169, // 78: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	169, // 79: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	169, // 80: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
-	16,  // 81: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 82: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	169, // 83: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
-	16,  // 84: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	170, // 85: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	171, // 86: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	172, // 87: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	172, // 88: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	169, // 89: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	169, // 90: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
-	16,  // 91: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	169, // 92: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
-	16,  // 93: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	170, // 94: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
-	16,  // 95: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	170, // 96: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	171, // 97: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
-	38,  // 98: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	173, // 99: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
-	40,  // 100: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	169, // 101: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	172, // 102: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	172, // 103: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	169, // 104: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
-	16,  // 105: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	169, // 106: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
-	16,  // 107: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	169, // 108: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	16,  // 109: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 110: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 111: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
-	2,   // 112: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	172, // 113: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	172, // 114: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	169, // 115: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	174, // 116: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	54,  // 117: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	175, // 118: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	176, // 119: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	169, // 120: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	15,  // 121: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
-	172, // 122: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	172, // 123: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	169, // 124: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	58,  // 125: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
-	60,  // 126: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	3,   // 127: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	169, // 128: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
-	63,  // 129: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	64,  // 130: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	62,  // 131: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	169, // 132: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
-	67,  // 133: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	76,  // 134: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	68,  // 135: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	69,  // 136: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	66,  // 137: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
-	167, // 138: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
-	169, // 139: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	177, // 140: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	169, // 141: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
-	4,   // 142: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	169, // 143: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	177, // 144: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	169, // 145: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
-	73,  // 146: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
-	71,  // 147: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	75,  // 148: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
-	5,   // 149: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
-	178, // 150: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	72,  // 151: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	174, // 152: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
-	71,  // 153: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	78,  // 154: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
-	6,   // 155: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
-	174, // 156: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	72,  // 157: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	71,  // 158: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	175, // 159: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	72,  // 160: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
-	16,  // 161: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	179, // 162: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	180, // 163: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	71,  // 164: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	181, // 165: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	72,  // 166: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	71,  // 167: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	182, // 168: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	72,  // 169: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	71,  // 170: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
-	89,  // 171: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
-	174, // 172: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
-	72,  // 173: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
-	172, // 174: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
-	183, // 175: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
-	90,  // 176: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
-	184, // 177: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
-	175, // 178: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
-	89,  // 179: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
-	71,  // 180: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	178, // 181: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	181, // 182: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	95,  // 183: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	174, // 184: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	72,  // 185: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	93,  // 186: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	162, // 187: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	163, // 188: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
-	94,  // 189: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
-	175, // 190: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	96,  // 191: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
-	170, // 192: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
-	172, // 193: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
-	183, // 194: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
-	175, // 195: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
-	71,  // 196: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	103, // 197: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	104, // 198: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	105, // 199: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	72,  // 200: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	99,  // 201: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	106, // 202: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	71,  // 203: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
-	102, // 204: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
-	102, // 205: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
-	72,  // 206: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
-	7,   // 207: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
-	16,  // 208: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	98,  // 209: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	106, // 210: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
-	8,   // 211: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	111, // 212: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	166, // 213: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	113, // 214: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	113, // 215: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	116, // 216: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	115, // 217: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	113, // 218: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	113, // 219: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	164, // 220: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
-	165, // 221: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
-	166, // 222: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	166, // 223: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	169, // 224: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	125, // 225: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	123, // 226: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	122, // 227: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	121, // 228: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	124, // 229: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
-	167, // 230: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	53,  // 231: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	70,  // 232: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 233: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
-	18,  // 234: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 235: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 236: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	25,  // 237: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
-	25,  // 238: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	59,  // 239: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	25,  // 240: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
-	53,  // 241: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	79,  // 242: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	27,  // 243: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 244: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	27,  // 245: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 246: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	27,  // 247: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	30,  // 248: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	51,  // 249: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	56,  // 250: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	45,  // 251: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	47,  // 252: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	25,  // 253: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	25,  // 254: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	84,  // 255: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	76,  // 256: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	81,  // 257: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	101, // 258: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	86,  // 259: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	92,  // 260: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	114, // 261: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	120, // 262: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	110, // 263: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	110, // 264: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	98,  // 265: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	25,  // 266: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	172, // 267: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	166, // 268: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
-	120, // 269: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
-	17,  // 270: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	19,  // 271: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	21,  // 272: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
-	23,  // 273: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
-	24,  // 274: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	57,  // 275: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	49,  // 276: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
-	52,  // 277: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	77,  // 278: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	128, // 279: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	26,  // 280: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	31,  // 281: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	32,  // 282: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	29,  // 283: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	50,  // 284: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	55,  // 285: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	44,  // 286: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	46,  // 287: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	48,  // 288: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	82,  // 289: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	83,  // 290: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	74,  // 291: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	80,  // 292: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	100, // 293: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	85,  // 294: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	91,  // 295: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	112, // 296: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	63,  // 297: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
-	119, // 298: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	108, // 299: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	109, // 300: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	97,  // 301: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	107, // 302: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	126, // 303: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	130, // 304: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	131, // 305: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	132, // 306: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
-	133, // 307: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
-	134, // 308: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	135, // 309: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	136, // 310: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
-	137, // 311: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	138, // 312: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	129, // 313: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	139, // 314: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	140, // 315: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	141, // 316: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	142, // 317: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	143, // 318: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	144, // 319: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	145, // 320: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	146, // 321: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	147, // 322: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	148, // 323: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	149, // 324: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	150, // 325: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	151, // 326: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	152, // 327: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	153, // 328: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	154, // 329: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	155, // 330: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	65,  // 331: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	156, // 332: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	157, // 333: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	158, // 334: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	159, // 335: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	160, // 336: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	127, // 337: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	304, // [304:338] is the sub-list for method output_type
-	270, // [270:304] is the sub-list for method input_type
-	270, // [270:270] is the sub-list for extension type_name
-	270, // [270:270] is the sub-list for extension extendee
-	0,   // [0:270] is the sub-list for field type_name
+	117, // 36: lockstep.v1.ClientFrame.get_cluster:type_name -> lockstep.v1.GetCluster
+	112, // 37: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
+	107, // 38: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
+	97,  // 39: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
+	100, // 40: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
+	33,  // 41: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
+	34,  // 42: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
+	35,  // 43: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
+	36,  // 44: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
+	37,  // 45: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
+	41,  // 46: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
+	168, // 47: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	169, // 48: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
+	18,  // 49: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 50: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 51: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	25,  // 52: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
+	27,  // 53: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
+	28,  // 54: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
+	30,  // 55: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
+	51,  // 56: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	53,  // 57: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	56,  // 58: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	76,  // 59: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	79,  // 60: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	81,  // 61: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	120, // 62: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	70,  // 63: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	84,  // 64: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	86,  // 65: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	92,  // 66: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	45,  // 67: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
+	47,  // 68: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
+	59,  // 69: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	110, // 70: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	118, // 71: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
+	114, // 72: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	98,  // 73: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	101, // 74: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
+	43,  // 75: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
+	39,  // 76: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
+	42,  // 77: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
+	170, // 78: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	162, // 79: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	170, // 80: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	170, // 81: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	170, // 82: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
+	16,  // 83: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 84: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
+	170, // 85: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	16,  // 86: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
+	171, // 87: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	172, // 88: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	173, // 89: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	173, // 90: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	170, // 91: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	170, // 92: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	16,  // 93: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
+	170, // 94: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	16,  // 95: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
+	171, // 96: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	16,  // 97: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
+	171, // 98: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	172, // 99: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	38,  // 100: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
+	174, // 101: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	40,  // 102: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
+	170, // 103: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	173, // 104: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	173, // 105: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	170, // 106: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	16,  // 107: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
+	170, // 108: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	16,  // 109: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
+	170, // 110: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	16,  // 111: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 112: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 113: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
+	2,   // 114: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
+	173, // 115: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	173, // 116: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	170, // 117: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	175, // 118: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	54,  // 119: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	176, // 120: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	177, // 121: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	170, // 122: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	15,  // 123: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
+	173, // 124: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	173, // 125: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	170, // 126: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	58,  // 127: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
+	60,  // 128: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	3,   // 129: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
+	170, // 130: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	63,  // 131: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	64,  // 132: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	62,  // 133: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
+	170, // 134: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	67,  // 135: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	76,  // 136: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	68,  // 137: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	69,  // 138: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	66,  // 139: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
+	168, // 140: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	170, // 141: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	178, // 142: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	170, // 143: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	4,   // 144: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	170, // 145: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	178, // 146: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	170, // 147: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	73,  // 148: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
+	71,  // 149: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	75,  // 150: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
+	5,   // 151: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
+	179, // 152: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	72,  // 153: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	175, // 154: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	71,  // 155: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	78,  // 156: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
+	6,   // 157: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
+	175, // 158: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	72,  // 159: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	71,  // 160: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	176, // 161: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	72,  // 162: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	16,  // 163: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	180, // 164: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	181, // 165: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	71,  // 166: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	182, // 167: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	72,  // 168: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	71,  // 169: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	183, // 170: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	72,  // 171: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	71,  // 172: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
+	89,  // 173: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
+	175, // 174: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	72,  // 175: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
+	173, // 176: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	184, // 177: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	90,  // 178: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
+	185, // 179: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	176, // 180: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	89,  // 181: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
+	71,  // 182: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	179, // 183: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	182, // 184: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	95,  // 185: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	175, // 186: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	72,  // 187: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	93,  // 188: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
+	163, // 189: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	164, // 190: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	94,  // 191: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
+	176, // 192: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	96,  // 193: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
+	171, // 194: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
+	173, // 195: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
+	184, // 196: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
+	176, // 197: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
+	71,  // 198: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	103, // 199: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	104, // 200: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	105, // 201: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	72,  // 202: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	99,  // 203: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	106, // 204: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	71,  // 205: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
+	102, // 206: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
+	102, // 207: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
+	72,  // 208: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
+	7,   // 209: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
+	16,  // 210: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	98,  // 211: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	106, // 212: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	8,   // 213: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	111, // 214: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	167, // 215: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	113, // 216: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	113, // 217: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	116, // 218: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	115, // 219: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	113, // 220: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	113, // 221: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	165, // 222: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	166, // 223: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
+	167, // 224: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	167, // 225: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	170, // 226: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	125, // 227: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	123, // 228: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	122, // 229: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	121, // 230: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	124, // 231: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
+	168, // 232: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	53,  // 233: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	70,  // 234: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 235: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
+	18,  // 236: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 237: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 238: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	25,  // 239: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
+	25,  // 240: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	59,  // 241: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	25,  // 242: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
+	53,  // 243: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	79,  // 244: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	27,  // 245: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 246: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	27,  // 247: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 248: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	27,  // 249: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	30,  // 250: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	51,  // 251: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	56,  // 252: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	45,  // 253: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	47,  // 254: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	25,  // 255: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	25,  // 256: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	84,  // 257: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	76,  // 258: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	81,  // 259: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	101, // 260: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	86,  // 261: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	92,  // 262: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	114, // 263: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	120, // 264: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	118, // 265: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
+	110, // 266: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	110, // 267: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	98,  // 268: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	25,  // 269: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	173, // 270: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	167, // 271: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	120, // 272: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 273: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 274: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 275: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
+	23,  // 276: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
+	24,  // 277: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	57,  // 278: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	49,  // 279: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
+	52,  // 280: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	77,  // 281: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	128, // 282: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	26,  // 283: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	31,  // 284: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	32,  // 285: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	29,  // 286: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	50,  // 287: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	55,  // 288: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	44,  // 289: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	46,  // 290: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	48,  // 291: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	82,  // 292: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	83,  // 293: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	74,  // 294: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	80,  // 295: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	100, // 296: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	85,  // 297: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	91,  // 298: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	112, // 299: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	63,  // 300: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
+	119, // 301: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	117, // 302: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	108, // 303: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	109, // 304: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	97,  // 305: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	107, // 306: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	126, // 307: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	130, // 308: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	131, // 309: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	132, // 310: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
+	133, // 311: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
+	134, // 312: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	135, // 313: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	136, // 314: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
+	137, // 315: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	138, // 316: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	129, // 317: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	139, // 318: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	140, // 319: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	141, // 320: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	142, // 321: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	143, // 322: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	144, // 323: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	145, // 324: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	146, // 325: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	147, // 326: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	148, // 327: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	149, // 328: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	150, // 329: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	151, // 330: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	152, // 331: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	153, // 332: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	154, // 333: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	155, // 334: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	65,  // 335: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	156, // 336: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	157, // 337: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	158, // 338: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	159, // 339: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	160, // 340: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	161, // 341: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	127, // 342: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	308, // [308:343] is the sub-list for method output_type
+	273, // [273:308] is the sub-list for method input_type
+	273, // [273:273] is the sub-list for extension type_name
+	273, // [273:273] is the sub-list for extension extendee
+	0,   // [0:273] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -14469,6 +14578,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_SendHeartbeats)(nil),
 		(*ClientFrame_ListMembers)(nil),
 		(*ClientFrame_ChangeMember)(nil),
+		(*ClientFrame_GetCluster)(nil),
 		(*ClientFrame_ListHistory)(nil),
 		(*ClientFrame_SetAcl)(nil),
 		(*ClientFrame_GetAcl)(nil),
@@ -14505,6 +14615,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*NodeFrame_Revoked)(nil),
 		(*NodeFrame_HeartbeatReply)(nil),
 		(*NodeFrame_MemberList)(nil),
+		(*NodeFrame_Cluster)(nil),
 		(*NodeFrame_History)(nil),
 		(*NodeFrame_Acl)(nil),
 		(*NodeFrame_LeftoverList)(nil),
@@ -14554,7 +14665,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   157,
+			NumMessages:   158,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -33,6 +33,7 @@ type PeerRequest struct {
 	//	*PeerRequest_Confirm
 	//	*PeerRequest_ReadIndex
 	//	*PeerRequest_View
+	//	*PeerRequest_Status
 	//	*PeerRequest_History
 	//	*PeerRequest_Abilities
 	Body          isPeerRequest_Body `protobuf_oneof:"body"`
@@ -111,6 +112,15 @@ func (x *PeerRequest) GetView() *ViewRequest {
 	return nil
 }
 
+func (x *PeerRequest) GetStatus() *GetStatus {
+	if x != nil {
+		if x, ok := x.Body.(*PeerRequest_Status); ok {
+			return x.Status
+		}
+	}
+	return nil
+}
+
 func (x *PeerRequest) GetHistory() *ListHistory {
 	if x != nil {
 		if x, ok := x.Body.(*PeerRequest_History); ok {
@@ -145,6 +155,10 @@ type PeerRequest_View struct {
 	View *ViewRequest `protobuf:"bytes,4,opt,name=view,proto3,oneof"`
 }
 
+type PeerRequest_Status struct {
+	Status *GetStatus `protobuf:"bytes,6,opt,name=status,proto3,oneof"`
+}
+
 type PeerRequest_History struct {
 	History *ListHistory `protobuf:"bytes,85,opt,name=history,proto3,oneof"`
 }
@@ -159,6 +173,8 @@ func (*PeerRequest_ReadIndex) isPeerRequest_Body() {}
 
 func (*PeerRequest_View) isPeerRequest_Body() {}
 
+func (*PeerRequest_Status) isPeerRequest_Body() {}
+
 func (*PeerRequest_History) isPeerRequest_Body() {}
 
 func (*PeerRequest_Abilities) isPeerRequest_Body() {}
@@ -172,6 +188,7 @@ type PeerReply struct {
 	//	*PeerReply_ReadIndex
 	//	*PeerReply_Problem
 	//	*PeerReply_View
+	//	*PeerReply_Status
 	//	*PeerReply_History
 	//	*PeerReply_Abilities
 	Body          isPeerReply_Body `protobuf_oneof:"body"`
@@ -259,6 +276,15 @@ func (x *PeerReply) GetView() *ViewReply {
 	return nil
 }
 
+func (x *PeerReply) GetStatus() *Status {
+	if x != nil {
+		if x, ok := x.Body.(*PeerReply_Status); ok {
+			return x.Status
+		}
+	}
+	return nil
+}
+
 func (x *PeerReply) GetHistory() *History {
 	if x != nil {
 		if x, ok := x.Body.(*PeerReply_History); ok {
@@ -297,6 +323,10 @@ type PeerReply_View struct {
 	View *ViewReply `protobuf:"bytes,5,opt,name=view,proto3,oneof"`
 }
 
+type PeerReply_Status struct {
+	Status *Status `protobuf:"bytes,6,opt,name=status,proto3,oneof"`
+}
+
 type PeerReply_History struct {
 	History *History `protobuf:"bytes,85,opt,name=history,proto3,oneof"`
 }
@@ -312,6 +342,8 @@ func (*PeerReply_ReadIndex) isPeerReply_Body() {}
 func (*PeerReply_Problem) isPeerReply_Body() {}
 
 func (*PeerReply_View) isPeerReply_Body() {}
+
+func (*PeerReply_Status) isPeerReply_Body() {}
 
 func (*PeerReply_History) isPeerReply_Body() {}
 
@@ -844,23 +876,25 @@ var File_lockstep_v1_node_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x16lockstep/v1/node.proto\x12\vlockstep.v1\x1a\x18lockstep/v1/client.proto\x1a\x16lockstep/v1/lock.proto\"\xc3\x02\n" +
+	"\x16lockstep/v1/node.proto\x12\vlockstep.v1\x1a\x18lockstep/v1/client.proto\x1a\x16lockstep/v1/lock.proto\"\xf5\x02\n" +
 	"\vPeerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x127\n" +
 	"\aconfirm\x18\x02 \x01(\v2\x1b.lockstep.v1.ConfirmRequestH\x00R\aconfirm\x12>\n" +
 	"\n" +
 	"read_index\x18\x03 \x01(\v2\x1d.lockstep.v1.ReadIndexRequestH\x00R\treadIndex\x12.\n" +
-	"\x04view\x18\x04 \x01(\v2\x18.lockstep.v1.ViewRequestH\x00R\x04view\x124\n" +
+	"\x04view\x18\x04 \x01(\v2\x18.lockstep.v1.ViewRequestH\x00R\x04view\x120\n" +
+	"\x06status\x18\x06 \x01(\v2\x16.lockstep.v1.GetStatusH\x00R\x06status\x124\n" +
 	"\ahistory\x18U \x01(\v2\x18.lockstep.v1.ListHistoryH\x00R\ahistory\x12=\n" +
 	"\tabilities\x18F \x01(\v2\x1d.lockstep.v1.AbilitiesRequestH\x00R\tabilitiesB\x06\n" +
-	"\x04body\"\xe7\x02\n" +
+	"\x04body\"\x96\x03\n" +
 	"\tPeerReply\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x125\n" +
 	"\aconfirm\x18\x02 \x01(\v2\x19.lockstep.v1.ConfirmReplyH\x00R\aconfirm\x12<\n" +
 	"\n" +
 	"read_index\x18\x03 \x01(\v2\x1b.lockstep.v1.ReadIndexReplyH\x00R\treadIndex\x120\n" +
 	"\aproblem\x18\x04 \x01(\v2\x14.lockstep.v1.ProblemH\x00R\aproblem\x12,\n" +
-	"\x04view\x18\x05 \x01(\v2\x16.lockstep.v1.ViewReplyH\x00R\x04view\x120\n" +
+	"\x04view\x18\x05 \x01(\v2\x16.lockstep.v1.ViewReplyH\x00R\x04view\x12-\n" +
+	"\x06status\x18\x06 \x01(\v2\x13.lockstep.v1.StatusH\x00R\x06status\x120\n" +
 	"\ahistory\x18U \x01(\v2\x14.lockstep.v1.HistoryH\x00R\ahistory\x12;\n" +
 	"\tabilities\x18F \x01(\v2\x1b.lockstep.v1.AbilitiesReplyH\x00R\tabilitiesB\x06\n" +
 	"\x04body\":\n" +
@@ -920,31 +954,35 @@ var file_lockstep_v1_node_proto_goTypes = []any{
 	(*Digest)(nil),           // 9: lockstep.v1.Digest
 	(*ViewRequest)(nil),      // 10: lockstep.v1.ViewRequest
 	(*ViewReply)(nil),        // 11: lockstep.v1.ViewReply
-	(*ListHistory)(nil),      // 12: lockstep.v1.ListHistory
-	(*Problem)(nil),          // 13: lockstep.v1.Problem
-	(*History)(nil),          // 14: lockstep.v1.History
-	(*Certificates)(nil),     // 15: lockstep.v1.Certificates
+	(*GetStatus)(nil),        // 12: lockstep.v1.GetStatus
+	(*ListHistory)(nil),      // 13: lockstep.v1.ListHistory
+	(*Problem)(nil),          // 14: lockstep.v1.Problem
+	(*Status)(nil),           // 15: lockstep.v1.Status
+	(*History)(nil),          // 16: lockstep.v1.History
+	(*Certificates)(nil),     // 17: lockstep.v1.Certificates
 }
 var file_lockstep_v1_node_proto_depIdxs = []int32{
 	2,  // 0: lockstep.v1.PeerRequest.confirm:type_name -> lockstep.v1.ConfirmRequest
 	4,  // 1: lockstep.v1.PeerRequest.read_index:type_name -> lockstep.v1.ReadIndexRequest
 	10, // 2: lockstep.v1.PeerRequest.view:type_name -> lockstep.v1.ViewRequest
-	12, // 3: lockstep.v1.PeerRequest.history:type_name -> lockstep.v1.ListHistory
-	6,  // 4: lockstep.v1.PeerRequest.abilities:type_name -> lockstep.v1.AbilitiesRequest
-	3,  // 5: lockstep.v1.PeerReply.confirm:type_name -> lockstep.v1.ConfirmReply
-	5,  // 6: lockstep.v1.PeerReply.read_index:type_name -> lockstep.v1.ReadIndexReply
-	13, // 7: lockstep.v1.PeerReply.problem:type_name -> lockstep.v1.Problem
-	11, // 8: lockstep.v1.PeerReply.view:type_name -> lockstep.v1.ViewReply
-	14, // 9: lockstep.v1.PeerReply.history:type_name -> lockstep.v1.History
-	7,  // 10: lockstep.v1.PeerReply.abilities:type_name -> lockstep.v1.AbilitiesReply
-	15, // 11: lockstep.v1.AbilitiesReply.certificates:type_name -> lockstep.v1.Certificates
-	8,  // 12: lockstep.v1.AbilitiesReply.digests:type_name -> lockstep.v1.Digests
-	9,  // 13: lockstep.v1.Digests.digests:type_name -> lockstep.v1.Digest
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	12, // 3: lockstep.v1.PeerRequest.status:type_name -> lockstep.v1.GetStatus
+	13, // 4: lockstep.v1.PeerRequest.history:type_name -> lockstep.v1.ListHistory
+	6,  // 5: lockstep.v1.PeerRequest.abilities:type_name -> lockstep.v1.AbilitiesRequest
+	3,  // 6: lockstep.v1.PeerReply.confirm:type_name -> lockstep.v1.ConfirmReply
+	5,  // 7: lockstep.v1.PeerReply.read_index:type_name -> lockstep.v1.ReadIndexReply
+	14, // 8: lockstep.v1.PeerReply.problem:type_name -> lockstep.v1.Problem
+	11, // 9: lockstep.v1.PeerReply.view:type_name -> lockstep.v1.ViewReply
+	15, // 10: lockstep.v1.PeerReply.status:type_name -> lockstep.v1.Status
+	16, // 11: lockstep.v1.PeerReply.history:type_name -> lockstep.v1.History
+	7,  // 12: lockstep.v1.PeerReply.abilities:type_name -> lockstep.v1.AbilitiesReply
+	17, // 13: lockstep.v1.AbilitiesReply.certificates:type_name -> lockstep.v1.Certificates
+	8,  // 14: lockstep.v1.AbilitiesReply.digests:type_name -> lockstep.v1.Digests
+	9,  // 15: lockstep.v1.Digests.digests:type_name -> lockstep.v1.Digest
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_node_proto_init() }
@@ -958,6 +996,7 @@ func file_lockstep_v1_node_proto_init() {
 		(*PeerRequest_Confirm)(nil),
 		(*PeerRequest_ReadIndex)(nil),
 		(*PeerRequest_View)(nil),
+		(*PeerRequest_Status)(nil),
 		(*PeerRequest_History)(nil),
 		(*PeerRequest_Abilities)(nil),
 	}
@@ -966,6 +1005,7 @@ func file_lockstep_v1_node_proto_init() {
 		(*PeerReply_ReadIndex)(nil),
 		(*PeerReply_Problem)(nil),
 		(*PeerReply_View)(nil),
+		(*PeerReply_Status)(nil),
 		(*PeerReply_History)(nil),
 		(*PeerReply_Abilities)(nil),
 	}

@@ -763,6 +763,8 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "list_members"
 	case *ClientFrame_ChangeMember:
 		return "change_member"
+	case *ClientFrame_GetCluster:
+		return "get_cluster"
 	case *ClientFrame_ListHistory:
 		return "list_history"
 	case *ClientFrame_SetAcl:

@@ -249,6 +249,9 @@ func (p *pump) give(w *watch, e *engine.Event, message *lockstepv1.Event) *locks
 	}
 	if message == nil {
 		message = wire.Event(e)
+		if e.Client != nil && (e.Kind == engine.EventQueued || e.Kind == engine.EventGranted) {
+			message.Label = e.Client.Label // listings show it, too, to every principal that may read the lock
+		}
 		if at := p.hub.clock(e.Time); !at.IsZero() {
 			message.ClockNs = at.UnixNano()
 		}

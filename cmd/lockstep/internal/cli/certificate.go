@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/internal/diagnosis"
 	"lockstep/internal/locate"
 	"lockstep/internal/render"
 	"lockstep/transport/certs"
@@ -35,6 +36,6 @@ func CheckCertificate(found *locate.Found, now time.Time) (render.Certificate, e
 	until := credentials.NotAfter.UTC()
 	what := fmt.Sprintf("your certificate %s (%s)", found.Cert.Value, credentials.Principal)
 	return render.Certificate{
-		Principal: credentials.Principal, ValidUntil: &until, Warning: strings.Join(render.Expiry(what, until, now), ""),
+		Principal: credentials.Principal, ValidUntil: &until, Warning: strings.Join(diagnosis.Expiry(what, until, now), ""),
 	}, nil
 }

@@ -2,8 +2,6 @@ package look
 
 import (
 	"context"
-	"maps"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -37,7 +35,7 @@ of the first owner was refused, so that the others could continue.` + cli.StaleH
 		if err != nil {
 			return err
 		}
-		l.Clients = sessionLabels(ctx, c, l, read.Options())
+		l.Clients = sessionLabels(l.Deadlocks)
 		if dot {
 			return render.DeadlocksDOT(out.Stdout, l)
 		}
@@ -46,34 +44,12 @@ of the first owner was refused, so that the others could continue.` + cli.StaleH
 	return cmd
 }
 
-// sessionLabels returns the labels of the sessions in deadlocks. Many have ended since, and only the audit log knows them.
-func sessionLabels(ctx context.Context, c *client.Client, l render.Deadlocks, options []client.ReadOption) map[client.SessionID]string {
+// sessionLabels returns the labels of the sessions in deadlocks.
+func sessionLabels(deadlocks []admin.Deadlock) map[client.SessionID]string {
 	clients := map[client.SessionID]string{}
-	if len(l.Deadlocks) == 0 {
-		return clients
-	}
-	for _, d := range l.Deadlocks {
+	for _, d := range deadlocks {
 		for _, link := range d.Links {
-			clients[link.Session] = ""
-		}
-	}
-	note := func(session client.SessionID, label string) {
-		if known, asked := clients[session]; asked && known == "" {
-			clients[session] = label
-		}
-	}
-	open, _ := c.FindSessions(ctx, slices.Collect(maps.Keys(clients)), options...) // the audit log may still know them
-	for i := range open {
-		note(open[i].Session, render.Client(&open[i]))
-	}
-	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
-	defer cancel()
-	ended, _ := admin.New(c).History(ctx, admin.HistoryQuery{ // on failure, the output shows session IDs
-		Prefix: "/", Actions: []string{"session-ended", "session-expired"}, Since: l.Read.At(l.Deadlocks[0].Time), Wait: historyNodeWait,
-	})
-	if ended != nil {
-		for _, r := range ended.Records {
-			note(r.Session, r.Client)
+			clients[link.Session] = link.Label
 		}
 	}
 	return clients

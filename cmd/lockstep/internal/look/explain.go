@@ -9,7 +9,6 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/internal/render"
 )
 
@@ -33,10 +32,11 @@ the last day, it also says who and why.` + cli.StaleHelp,
 	read := cli.AddReadFlags(conn, cmd)
 	cmd.Flags().IntVar(&limit, "waiters", 10, "how many waiting requests to explain, at most 100")
 	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
-		explained, err := query.Explain(ctx, out, c, args[0], limit, read.Options())
+		x, err := c.Describe(ctx, args[0], limit, read.Options()...)
 		if err != nil {
 			return err
 		}
+		explained := render.Explain(x)
 		explained.Taken, explained.Unknown = recentRevocations(ctx, c, args[0], !explained.Facts.Rules.Hierarchy)
 		return render.WriteExplained(out.Stdout, *read.Format, explained)
 	})

@@ -15,6 +15,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/backups"
+	"lockstep/internal/phrase"
 	"lockstep/internal/render"
 	"lockstep/internal/suggest"
 	"lockstep/nodes/backup"
@@ -175,9 +176,9 @@ func (p *progressWriter) Write(data []byte) (int, error) {
 	if now := time.Now(); now.Sub(p.began) >= every && now.Sub(p.printed) >= every {
 		p.printed = now
 		if p.terminal {
-			fmt.Fprintf(p.out.Stderr, "\r%s ", render.Size(p.bytes))
+			fmt.Fprintf(p.out.Stderr, "\r%s ", phrase.Size(p.bytes))
 		} else {
-			p.out.Notef("backup in progress: %s so far", render.Size(p.bytes))
+			p.out.Notef("backup in progress: %s so far", phrase.Size(p.bytes))
 		}
 	}
 	return n, err

@@ -25,7 +25,8 @@ func statusCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short:      "Show every node, the leader, and whether there is a quorum",
 		Long: `Asks every node of the cluster for its status. LAG is how many log entries a node is behind the
 most advanced one. The exit code is 69 if no leader has a quorum. A node that is slow or far away
-has four fifths of --timeout to answer.
+has four fifths of --timeout to answer. If it cannot be reached from here, as behind a proxy, the
+node at the endpoint asks it.
 
 The exit code is 70 if a node sees a split brain: a replica whose state differs, a copied disk, or
 a rival cluster of the same name. "Split brain" in docs/repair.md says what to do.
@@ -36,7 +37,7 @@ restore, and between two restarts. The exit code is 69 if that takes too long.
 It warns about certificates that expire within 30 days. While a certificate authority is being
 replaced, it shows which nodes trust which authority, and whose certificates are still old. It also
 warns when a disk has less than 1 GB left, when the audit log has lost records, and when nodes are
-too far apart for their timeouts.`,
+too far apart for their timeouts, fall behind, or run different versions.`,
 		Example: `  lockstep status
   lockstep status --wait 1m && systemctl restart lockstepd
   lockstep status -o json | jq -e .quorum`,

@@ -29,7 +29,9 @@ func awaitReady(
 		}
 		missing = absentMembers(members)
 		if len(missing) == 0 { // otherwise a lost node would delay every poll
-			cluster = render.NewCluster(query.Statuses(ctx, c, nodesOf(members), timeout))
+			nodes := query.Statuses(ctx, c, nodesOf(members), timeout)
+			query.AskThroughEndpoint(ctx, c, nodes, timeout)
+			cluster = render.NewCluster(nodes)
 			if goal == (client.Position{}) {
 				goal = cluster.Position()
 			}

@@ -33,7 +33,7 @@ func NodesWithin(ctx context.Context, c *client.Client, timeout time.Duration) [
 		}
 	}
 	nodes := Statuses(ctx, c, members, timeout)
-	addEndpointStatus(ctx, c, nodes, timeout/8)
+	AskThroughEndpoint(ctx, c, nodes, timeout)
 	// The members may be the initial list of a node that has lost its disk. The node with the
 	// highest position has the current list.
 	newest := new(admin.Status)
@@ -82,19 +82,25 @@ func Statuses(ctx context.Context, c *client.Client, members []client.Member, ti
 	return nodes
 }
 
-// addEndpointStatus adds the status of the node that the client is connected to, if that node is silent at its own address. The endpoint
-// may be a tunnel.
-func addEndpointStatus(ctx context.Context, c *client.Client, nodes []render.Node, timeout time.Duration) {
+// AskThroughEndpoint adds the status of the nodes that are silent at their own addresses, as far as the node that the client is
+// connected to can get it. The endpoint may be a tunnel or a proxy. It takes a small part of the timeout for each node.
+func AskThroughEndpoint(ctx context.Context, c *client.Client, nodes []render.Node, timeout time.Duration) {
 	if !slices.ContainsFunc(nodes, Silent) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout/6)
 	defer cancel()
-	status, err := admin.New(c).Status(ctx, "")
-	for i, n := range nodes {
-		if err == nil && n.Silent && n.Node == status.Node {
-			nodes[i].Status, nodes[i].Problem = &status, n.Node+" answers at the endpoint, but not at its own address"
+	cluster, _ := admin.New(c).Cluster(ctx) // otherwise the nodes stay silent
+	for _, found := range cluster.Nodes {
+		i := slices.IndexFunc(nodes, func(n render.Node) bool { return n.Silent && n.Node == found.Node })
+		if i < 0 || found.Status == nil {
+			continue
 		}
+		how := "through " + cluster.Node
+		if found.Node == cluster.Node {
+			how = "at the endpoint"
+		}
+		nodes[i].Status, nodes[i].Problem = found.Status, found.Node+" answers "+how+", but not at its own address"
 	}
 }
 

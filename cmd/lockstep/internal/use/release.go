@@ -124,9 +124,13 @@ PATH are held (without --recursive); 77 a right is missing.`,
 // reportRelatedHolders names the held locks above and below a lock without a holder. It returns an error if there are any, because the
 // lock is not free.
 func reportRelatedHolders(ctx context.Context, out cli.Output, c *client.Client, path string, format render.Format) error {
-	x, err := query.Explain(ctx, out, c, path, 1, nil)
-	if err != nil || len(x.Holders) == 0 {
+	described, err := c.Describe(ctx, path, 1)
+	if err != nil {
 		return err
+	}
+	x := render.Explain(described)
+	if len(x.Holders) == 0 {
+		return nil
 	}
 	if format != render.Table {
 		if err := render.WriteReleased(out.Stdout, format, nil, path); err != nil {

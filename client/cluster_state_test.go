@@ -1,0 +1,62 @@
+package client_test
+
+import (
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client/admin"
+	"lockstep/client/clienttest"
+	"lockstep/nodes/nodestest"
+)
+
+func TestOneNodeReportsTheClusterWithinHalfASecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clienttest.Start(t, nodestest.Config{})
+		leader, followers := c.Leader(), c.Followers()
+		one, _ := c.Connect(t)
+		session(t, one) // connects to the leader
+		ask := func() admin.Cluster {
+			c.Sleep(3 * time.Second)
+			began := mono.Now()
+			var tabs sync.WaitGroup
+			var answers [10]admin.Cluster
+			for i := range answers {
+				tabs.Go(func() {
+					var err error
+					answers[i], err = admin.New(one).Cluster(t.Context())
+					assert.NoError(t, err)
+				})
+			}
+			tabs.Wait()
+			assert.Less(t, mono.Since(began), 600*time.Millisecond)
+			require.Len(t, answers[0].Nodes, 3)
+			return answers[0]
+		}
+		state := ask()
+		assert.Equal(t, leader, state.Leader)
+		assert.Empty(t, state.Findings)
+		for _, n := range state.Nodes {
+			assert.Equal(t, n.Node, n.Status.Node)
+			assert.True(t, n.Status.Quorum)
+		}
+
+		c.Isolate(followers[0])
+		state = ask()
+		assert.Equal(t, leader, state.Leader)
+		require.Len(t, state.Findings, 1)
+		assert.Contains(t, state.Findings[0].What, followers[0]+" does not answer")
+		assert.False(t, state.Findings[0].Critical)
+
+		c.Crash(followers[1])
+		state = ask()
+		assert.Empty(t, state.Leader)
+		require.Len(t, state.Findings, 3)
+		assert.Contains(t, state.Findings[0].What, "No quorum: 1 of 3")
+		assert.True(t, state.Findings[0].Critical)
+	})
+}

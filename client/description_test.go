@@ -1,0 +1,133 @@
+package client_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/clienttest"
+	"lockstep/nodes/nodestest"
+)
+
+// blockedDeployment lets ci-8 wait for ci-7, which waits in a nested session for a migration.
+func blockedDeployment(t *testing.T, c *clienttest.Cluster) {
+	t.Helper()
+	_, err := c.Session(t, client.WithLabel("migration")).Lock("/db").Acquire(t.Context())
+	require.NoError(t, err)
+	g, err := c.Session(t, client.WithLabel("ci-7")).Lock("/deploy/prod", client.WithLockDelay(time.Second)).Acquire(t.Context())
+	require.NoError(t, err)
+	c.Sleep(time.Minute)
+	acquiring(t, c.Session(t, client.WithOuters(client.Outer{Session: g.Session().ID(), Owner: g.Owner()})).Lock("/db"))
+	acquiring(t, c.Session(t, client.WithLabel("ci-8")).Lock("/deploy/prod"))
+	c.Sleep(10500 * time.Millisecond)
+}
+
+func TestDescriptionFollowsNestedSessionsAlsoWithoutAQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clienttest.Start(t, nodestest.Config{})
+		blockedDeployment(t, c)
+		reader, _ := c.Connect(t)
+		x, err := reader.Describe(t.Context(), "/deploy/prod", 5)
+		require.NoError(t, err)
+		assert.Equal(t, "/deploy/prod is held by ci-7 for 1m10s; 1 has waited for 10s. ci-7 is itself waiting for /db, in a nested session.",
+			x.Description.Summary)
+		assert.True(t, x.Waiters[0].Blockers[0].Nested)
+		assert.Contains(t, x.Description.Holders[0].IfTaken, "after a lock delay of 1s")
+		assert.Equal(t, "lockstep explain /db", x.Description.Advice[0].Command)
+
+		for _, node := range c.Followers() {
+			c.Crash(node)
+		}
+		c.Sleep(5 * time.Second)
+		for _, path := range []string{"/deploy", "/deploy/prod/eu"} {
+			x, err = reader.Describe(t.Context(), path, 5, client.ReadStale(client.AnyAge))
+			require.NoError(t, err)
+			assert.Contains(t, x.Description.Summary, "nobody can take it exclusively, because /deploy/prod is held")
+			require.Len(t, x.Description.Holders, 1)
+			assert.Contains(t, x.Description.Holders[0].Says, "ci-7 has held /deploy/prod")
+			assert.Contains(t, x.Description.Holders[0].Outlook, "does not know when its last heartbeat came")
+		}
+	})
+}
+
+func TestDescriptionOfALeaseAgreesWithTheService(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, _ := clienttest.Start(t, nodestest.Config{}).Connect(t)
+		lease, err := one.AcquireLease(t.Context(), client.LeaseRequest{Path: "/a", And: []client.LockRequest{{Path: "/b"}}})
+		require.NoError(t, err)
+		other := func() client.DescribedHolder {
+			x, err := one.Describe(t.Context(), "/b", 1)
+			require.NoError(t, err)
+			return x.Description.Holders[0]
+		}
+		assert.Contains(t, other().Outlook, "unless it is extended")
+		assert.True(t, other().MayRevoke)
+		_, err = admin.New(one).Revoke(t.Context(), "/a", lease.Token())
+		require.NoError(t, err)
+		assert.Contains(t, other().Outlook, "cannot be extended")
+		require.NoError(t, admin.New(one).Break(t.Context(), "/a", lease.Token()))
+		assert.Contains(t, other().Outlook, "cannot be extended")
+		assert.Empty(t, other().IfAsked)
+		require.Error(t, lease.Extend(t.Context(), 0))
+	})
+}
+
+func TestDescriptionShowsOnlyWhatThePrincipalMaySee(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clienttest.Start(t, nodestest.Config{})
+		blockedDeployment(t, c)
+		operator, _ := c.Connect(t)
+		require.NoError(t, admin.New(operator).SetACL(t.Context(), admin.ACL{Rules: []admin.AccessRule{
+			{Principal: "operator", Path: "/", Rights: admin.RightAdmin | admin.RightAcquire | admin.RightRead},
+			{Principal: "guest", Path: "/deploy", Rights: admin.RightRead},
+			{Principal: "guest", Path: "/db/users", Rights: admin.RightRead},
+		}}, 0, false))
+		guest, _ := c.ConnectAs(t, "guest")
+		x, err := guest.Describe(t.Context(), "/deploy/prod", 5)
+		require.NoError(t, err)
+		assert.NotContains(t, fmt.Sprint(x.Description), "/db")
+		assert.False(t, x.Waiters[0].Blockers[0].Nested)
+		assert.False(t, x.Description.Holders[0].MayRevoke)
+		assert.NotContains(t, x.Description.Holders[0].Outlook, "no connection", "its address is only hidden")
+		x, err = guest.Describe(t.Context(), "/db/users", 5)
+		require.NoError(t, err)
+		assert.Equal(t, "/db/users has no holder; nobody waits.", x.Description.Summary)
+	})
+}
+
+func TestWatchesAndDeadlocksHaveLabels(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clienttest.Start(t, nodestest.Config{})
+		one, _ := c.Connect(t)
+		before, err := admin.New(one).Status(t.Context(), "")
+		require.NoError(t, err)
+		ann, bob, owner := c.Session(t, client.WithLabel("ann")), c.Session(t, client.WithLabel("bob")), client.WithOwner(7)
+		require.NoError(t, errOf(ann.Lock("/x", owner).Acquire(t.Context())))
+		require.NoError(t, errOf(bob.Lock("/y", owner).Acquire(t.Context())))
+		acquiring(t, ann.Lock("/y", owner))
+		c.Sleep(time.Second)
+		require.ErrorIs(t, errOf(bob.Lock("/x", owner).Acquire(t.Context())), client.ReasonDeadlock)
+		require.NoError(t, bob.End(t.Context()))
+
+		deadlocks, _, err := admin.New(one).ListDeadlocks(t.Context())
+		require.NoError(t, err)
+		assert.Equal(t, []string{"bob", "ann"}, []string{deadlocks[0].Links[0].Label, deadlocks[0].Links[1].Label})
+		var labels []string
+		for e, err := range one.Watch(t.Context(), "/y", client.WatchAfter(before.Position)) {
+			require.NoError(t, err)
+			if e.Kind == client.EventQueued || e.Kind == client.EventGranted {
+				labels = append(labels, e.Label)
+			}
+			if len(labels) == 3 {
+				break
+			}
+		}
+		assert.Equal(t, []string{"bob", "ann", "ann"}, labels)
+	})
+}

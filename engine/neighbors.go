@@ -1,0 +1,120 @@
+package engine
+
+import (
+	"time"
+
+	"lockstep/engine/mode"
+	"lockstep/engine/rights"
+)
+
+// MaxNeighbors is how many locks below a lock Neighbors examines. Most of them may have only a value.
+const MaxNeighbors = 2000
+
+// Neighbors summarizes the locks above and below a lock that keep others from taking it exclusively.
+type Neighbors struct {
+	// Held, Closed and Awaited list the paths with holders, lock delays and waiters.
+	Held, Closed, Awaited []string
+	// Holders lists the first grants at the paths in Held.
+	Holders []Grant
+	// ClosedUntil is the end of the last lock delay.
+	ClosedUntil LogTime
+	// More is set if there are more than MaxNeighbors locks below.
+	More bool
+}
+
+// Neighbors returns the readable neighbors of a lock, with at most limit holders. Without hierarchy, a lock has none.
+func (s *FilteredView) Neighbors(path string, limit int) (n Neighbors) {
+	if !s.view.rulesOf(path).Hierarchy {
+		return n
+	}
+	for up := range above(path) {
+		if l, found := s.view.locks.Get(up); found && s.Reads(up) {
+			n.add(l, limit, func(m Mode) bool { return m != mode.Intent(m) })
+		}
+	}
+	examined := 0
+	for _, l := range s.below(path, path+"/") {
+		if examined == MaxNeighbors {
+			n.More = true
+			break
+		}
+		examined++
+		n.add(l, limit, func(Mode) bool { return true })
+	}
+	return n
+}
+
+func (n *Neighbors) add(l *lock, limit int, blocks func(Mode) bool) {
+	held, closed, info := false, false, l.besideHolders()
+	for g := range l.holders.all() {
+		if !blocks(g.mode) {
+			continue
+		}
+		held = true
+		if len(n.Holders) >= limit {
+			break
+		}
+		n.Holders = append(n.Holders, l.listed(g))
+	}
+	for _, d := range info.LockDelays {
+		if blocks(d.Mode) {
+			closed = true
+			n.ClosedUntil = max(n.ClosedUntil, d.Until)
+		}
+	}
+	if held {
+		n.Held = append(n.Held, l.path)
+	}
+	if closed {
+		n.Closed = append(n.Closed, l.path)
+	}
+	if info.Waiters > 0 {
+		n.Awaited = append(n.Awaited, l.path)
+	}
+}
+
+// GrantDetails says how a grant can end, beyond what Grant says.
+type GrantDetails struct {
+	// LockDelay is how long the lock stays closed if the grant ends ungracefully.
+	LockDelay time.Duration
+	// Key is set if the grant belongs to a key.
+	Key bool
+	// Final is set for a lease that cannot be extended: it was restored, or one of its grants has ended or is being revoked.
+	Final bool
+	// WaitsFor and Nested are as in InTheWay.
+	WaitsFor string
+	Nested   bool
+	// MayRevoke is set if the access control list lets the principal revoke the grant.
+	MayRevoke bool
+}
+
+// GrantDetails returns the details of a grant, or the zero value if there is no such grant.
+func (s *FilteredView) GrantDetails(path string, token Token) (d GrantDetails) {
+	l, found := s.view.locks.Get(path)
+	if !found || !s.Reads(path) {
+		return d
+	}
+	g, found := l.holders.get(token)
+	if !found {
+		return d
+	}
+	creator, left := s.view.left.Get(Leftover{path, LeftoverGrant, token})
+	d.LockDelay = g.terms().delay
+	d.MayRevoke = s.of.May(rights.Force, path) || left && creator == s.principal
+	holder, lives := s.view.sessions.Get(g.session)
+	if !lives {
+		return d
+	}
+	e := Engine{state: s.view.state} // searching updates lastFound
+	if awaited, nested := e.awaitedBy(holder, g.owner); s.Reads(awaited) {
+		d.WaitsFor, d.Nested = awaited, nested
+	}
+	if holder.lease != nil {
+		d.Key = holder.isKey()
+		d.Final = holder.lost != 0
+		for _, other := range e.grantsOf(holder) {
+			d.Final = d.Final || other.terms().revocation != 0
+		}
+	}
+	return d
+}

@@ -1,0 +1,156 @@
+package describe
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/proto"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+)
+
+var update = flag.Bool("update", false, "rewrite the golden file")
+
+// situation is how a case differs from a live session that has held /a/b for a minute, while one request waits. Its texts are fields
+// of messages, in which "s" stands for nine zeros.
+type situation struct {
+	name, grant, session, blocker, explanation string
+	details                                    engine.GrantDetails
+	neighbors                                  engine.Neighbors
+}
+
+const (
+	connected = `heard_ns: 1s address: "10.0.0.7:5000"`
+	leased    = `lease: true`
+	timed     = `until_ns: 130s`
+	ahead     = `ahead {session: 7 mode: MODE_SHARED `
+)
+
+var situations = []situation{
+	{name: "live", session: connected},
+	{name: "live, with a hidden address", session: `heard_ns: 1s principal: "other"`},
+	{name: "read from a follower"},
+	{name: "an hour without a leader", explanation: `info {clocks {clock_ns: 1000s} clocks {log_time_ns: 95s clock_ns: 4695s}}`},
+	{name: "silent", session: `heard_ns: 8s`},
+	{name: "silent, read from a follower", session: `silence_ns: 5s state: SESSION_STATE_KIND_JEOPARDY`},
+	{name: "disconnected", session: `heard_ns: 2s`},
+	{name: "left", session: `heard_ns: 4s left: true`},
+	{name: "expired", session: `state: SESSION_STATE_KIND_EXPIRED`},
+	{name: "asked", session: connected, grant: `revocation: 3`},
+	{name: "timed hold with a lock delay", session: connected, grant: timed, details: engine.GrantDetails{LockDelay: time.Minute}},
+	{name: "persistent and silent", session: `heard_ns: 8s`, grant: `persistent: true`},
+	{name: "left behind", grant: `persistent: true`, details: engine.GrantDetails{LockDelay: time.Minute}},
+	{name: "lease", session: leased, grant: timed},
+	{name: "restored lease", session: leased, grant: timed, details: engine.GrantDetails{Final: true}},
+	{name: "lease without an end", session: leased},
+	{name: "Terraform, below", session: leased + ` label: "Terraform of ann"`, grant: `path: "/a/b/#state"`},
+	{
+		name: "Redis key", session: leased, grant: timed, details: engine.GrantDetails{Key: true},
+		explanation: `lock {attempts {granted: 9 refused: 91 refused_since_ns: 50s}}`,
+	},
+	{name: "permits, above", grant: `path: "/a" mode: MODE_PERMIT permits: 2`},
+	{name: "a hostile path in the same request", grant: `path: "/z $(reboot)"`},
+	{
+		name: "nested", details: engine.GrantDetails{WaitsFor: "/x; y", Nested: true},
+		explanation: `rules {deadlocks: DEADLOCK_SCHEME_TIMEOUT}`,
+	},
+	{name: "equal labels, several holders", explanation: `sessions {session: 6 label: "ci-7"} lock {waiters: 3 holders {}}`},
+	{name: "own overdue grant", grant: `session: 6 until_ns: 99s`, session: `session: 6`},
+	{name: "takeover wait", blocker: `takeover_wait_ns: 104s`},
+	{
+		name: "lock delay", blocker: `lock_delay {mode: MODE_SHARED token: 4 until_ns: 103s}`,
+		explanation: `lock {lock_delays {mode: MODE_SHARED token: 4 until_ns: 103s}}`,
+	},
+	{name: "arrival", blocker: ahead + `path: "/a/b"}`},
+	{name: "conversion", blocker: ahead + `path: "/a/b" converts: 2}`},
+	{
+		name: "priority", blocker: ahead + `path: "/a" priority: 5}`, explanation: `rules {policy: POLICY_PRIORITY}`,
+		neighbors: engine.Neighbors{Awaited: []string{"/a"}, Closed: []string{"/a/b/c", "/a/b/d"}, ClosedUntil: 105e9, More: true},
+	},
+}
+
+var seconds = regexp.MustCompile(`(\d)s\b`)
+
+// merged merges texts into a message.
+func merged[M proto.Message](t *testing.T, m M, texts ...string) M {
+	t.Helper()
+	for _, text := range texts {
+		part := m.ProtoReflect().New().Interface()
+		require.NoError(t, prototext.Unmarshal([]byte(seconds.ReplaceAllString(text, "${1}000000000")), part))
+		proto.Merge(m, part)
+	}
+	return m
+}
+
+func (s *situation) facts(t *testing.T) Facts {
+	t.Helper()
+	g := merged(t, &lockstepv1.Grant{}, `path: "/a/b" session: 7 mode: MODE_EXCLUSIVE token: 9 since_ns: 40s`, s.grant)
+	if s.name == "left behind" {
+		g.Session = 0
+	}
+	x := merged(t, &lockstepv1.Explanation{}, `lock {path: "/a/b" waiters: 1 now_ns: 100s}
+		waiters {waiter {session: 6 mode: MODE_EXCLUSIVE since_ns: 90s}}`, s.explanation)
+	x.Sessions = append(x.Sessions, merged(t, &lockstepv1.SessionInfo{}, `session: 7 label: "ci-7" principal: "ci" ttl_ns: 10s`, s.session))
+	blocker := merged(t, &lockstepv1.InTheWay{Path: g.GetPath()}, s.blocker)
+	x.Waiters[0].InTheWay = []*lockstepv1.InTheWay{blocker}
+	s.details.MayRevoke = true
+	f := Facts{Explanation: x, Neighbors: s.neighbors, Principal: "ci"}
+	f.Details = func(string, engine.Token) engine.GrantDetails { return s.details }
+	if blocker.GetAhead() != nil || blocker.GetLockDelay() != nil {
+		return f
+	}
+	blocker.Holder = g
+	if g.GetPath() == "/a/b" {
+		f.Holders = append(f.Holders, g)
+		x.Lock.Holders = append(x.Lock.Holders, g)
+	} else if strings.HasPrefix(g.GetPath(), "/a") {
+		f.Holders = append(f.Holders, g)
+		f.Neighbors.Held = []string{g.GetPath()}
+	}
+	return f
+}
+
+// The golden file has each line only in the first situation that produces it.
+func TestSentences(t *testing.T) {
+	var out strings.Builder
+	first := map[string]string{}
+	for _, s := range situations {
+		fmt.Fprintf(&out, "\n# %s\n", s.name)
+		line := func(name, text string) {
+			if earlier, repeated := first[name+text]; repeated && text != "" {
+				text = "as in: " + earlier
+			} else {
+				first[name+text] = s.name
+			}
+			fmt.Fprintln(&out, strings.TrimSpace(fmt.Sprintf("%-8s %s", name, text)))
+		}
+		d := Lock(s.facts(t))
+		line("summary", d.GetSummary())
+		for _, h := range d.GetHolders() {
+			line("holder", h.GetSays())
+			line("outlook", h.GetOutlook())
+			line("asked", h.GetIfAsked())
+			line("taken", h.GetIfTaken())
+		}
+		line("request", d.GetRequests()[0].GetSays())
+		line("because", d.GetRequests()[0].GetBecause()[0])
+		for _, a := range d.GetAdvice() {
+			line("advice", a.GetCommand()+" # "+a.GetDoes())
+		}
+	}
+	const golden = "testdata/sentences.txt"
+	if *update {
+		require.NoError(t, os.WriteFile(golden, []byte(out.String()), 0o644))
+	}
+	want, err := os.ReadFile(golden)
+	require.NoError(t, err)
+	require.Equal(t, string(want), out.String(), "-update rewrites the file")
+}
