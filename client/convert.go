@@ -35,6 +35,9 @@ func later(a, b Position) Position {
 //lockstep:copy explanation(*lockstepv1.Explanation) *Explanation Read=Info
 //lockstep:copy explained(*lockstepv1.ExplainedWaiter) ExplainedWaiter WaiterInfo=Waiter Blockers=InTheWay
 
+//lockstep:copy foundLocks(*lockstepv1.LockList) *FoundLocks Read=Info
+//lockstep:copy foundSessions(*lockstepv1.SessionList) *FoundSessions Read=Info
+//lockstep:copy waitGraph(*lockstepv1.WaitGraph) *WaitGraph Read=Info
 //lockstep:copy member(*lockstepv1.Member) Member
 
 func finishLockInfo(l *LockInfo, _ *lockstepv1.Lock) {

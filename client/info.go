@@ -35,7 +35,7 @@ type GrantInfo struct {
 	Revocation uint64 `json:"revocation,omitempty"`
 	// Persistent is set if the grant outlives its session.
 	Persistent bool `json:"persistent,omitempty"`
-	// Lease is set if Session is the number of a lease. Only LockInfo.Holders says so.
+	// Lease is set if Session is the number of a lease. Only the Holders of LockInfo and BlockingLock say so.
 	Lease bool `json:"lease,omitempty"`
 	// Link is from WithLink, and TraceID names the trace of the request in hexadecimal. Only listings and explanations have them.
 	Link    string `json:"link,omitempty"`
@@ -90,6 +90,21 @@ type LockInfo struct {
 	Now LogTime `json:"now_ns"`
 	// Value is nil if the lock has none.
 	Value *Value `json:"value,omitempty"`
+	// Only searches and explanations have the next fields. The oldest waiter belongs to WaitingSession, and was queued at WaitingSince.
+	WaitingSession SessionID `json:"waiting_session,omitempty"`
+	WaitingSince   LogTime   `json:"waiting_since_ns,omitempty"`
+	Attempts       Attempts  `json:"attempts,omitzero"`
+	// MoreHolders counts the holders that a search has left out. It lists the 100 oldest.
+	MoreHolders uint32 `json:"more_holders,omitempty"`
+}
+
+// Attempts counts the requests for a lock in the last two to four minutes, from the first refusal on. It shows callers that try
+// again and again instead of waiting, as Redis clients do. It is zero in a stale read.
+type Attempts struct {
+	Granted uint64 `json:"granted"`
+	Refused uint64 `json:"refused"`
+	// RefusedSince is the log time since which every attempt was refused. It is 0 after a grant, and if nobody tries any more.
+	RefusedSince LogTime `json:"refused_since_ns,omitempty"`
 }
 
 // Clone returns a copy that shares no memory with l.
@@ -128,6 +143,9 @@ type SessionInfo struct {
 	Address  string  `json:"address,omitempty"`
 	// Lease is set if this describes a lease, not a session. TTL is then 0 if the lease lasts until it is released.
 	Lease bool `json:"lease,omitempty"`
+	// Ending is set if a session has missed heartbeats. For a lease and a session that was left, it is set during the last quarter of
+	// the TTL, for at most a minute.
+	Ending bool `json:"ending,omitempty"`
 }
 
 // Member is a node of the cluster.
@@ -146,6 +164,8 @@ type ReadInfo struct {
 	Linearizable bool `json:"linearizable"`
 	// Age is an upper bound on the age of a stale answer, -1 if it is unknown.
 	Age time.Duration `json:"age_ns"`
+	// Now is the log time of the read.
+	Now LogTime `json:"now_ns,omitempty"`
 	// More is set if more pages follow.
 	More bool `json:"more,omitempty"`
 

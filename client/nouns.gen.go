@@ -180,6 +180,14 @@ func fromLockDelay(in *lockstepv1.LockDelay) (out LockDelayInfo) {
 	return out
 }
 
+// fromAttempts translates *lockstepv1.Attempts to Attempts.
+func fromAttempts(in *lockstepv1.Attempts) (out Attempts) {
+	out.Granted = in.GetGranted()
+	out.Refused = in.GetRefused()
+	out.RefusedSince = LogTime(in.GetRefusedSinceNs())
+	return out
+}
+
 // lockInfo translates *lockstepv1.Lock to LockInfo.
 func lockInfo(in *lockstepv1.Lock) (out LockInfo) {
 	out.Path = in.GetPath()
@@ -200,6 +208,10 @@ func lockInfo(in *lockstepv1.Lock) (out LockInfo) {
 	out.LastToken = Token(in.GetLastToken())
 	out.Now = LogTime(in.GetNowNs())
 	out.Value = value(in.GetValue())
+	out.WaitingSession = SessionID(in.GetWaitingSession())
+	out.WaitingSince = LogTime(in.GetWaitingSinceNs())
+	out.Attempts = fromAttempts(in.GetAttempts())
+	out.MoreHolders = in.GetMoreHolders()
 	finishLockInfo(&out, in)
 	return out
 }
@@ -248,6 +260,7 @@ func sessionInfo(in *lockstepv1.SessionInfo) (out SessionInfo) {
 	out.Requests = in.GetRequestsPerSecond()
 	out.Address = in.GetAddress()
 	out.Lease = in.GetLease()
+	out.Ending = in.GetEnding()
 	finishSessionInfo(&out, in)
 	return out
 }
@@ -303,6 +316,7 @@ func readInfo(in *lockstepv1.ReadInfo) (out ReadInfo) {
 	out.Position = position(in.GetPosition())
 	out.Linearizable = in.GetLinearizable()
 	out.Age = time.Duration(in.GetAgeNs())
+	out.Now = LogTime(in.GetNowNs())
 	if list := in.GetClocks(); len(list) > 0 {
 		out.clocks = make([]clockMark, len(list))
 		for i := range list {
@@ -430,6 +444,112 @@ func explained(in *lockstepv1.ExplainedWaiter) (out ExplainedWaiter) {
 	}
 	out.More = in.GetMore()
 	out.Hidden = in.GetHidden()
+	return out
+}
+
+// foundLocks translates *lockstepv1.LockList to *FoundLocks.
+func foundLocks(in *lockstepv1.LockList) (out *FoundLocks) {
+	if in == nil {
+		return nil
+	}
+	out = new(FoundLocks)
+	if list := in.GetLocks(); len(list) > 0 {
+		out.Locks = make([]LockInfo, len(list))
+		for i := range list {
+			out.Locks[i] = lockInfo(list[i])
+		}
+	}
+	out.Total = in.GetTotal()
+	if list := in.GetSessions(); len(list) > 0 {
+		out.Sessions = make([]SessionInfo, len(list))
+		for i := range list {
+			out.Sessions[i] = sessionInfo(list[i])
+		}
+	}
+	out.Read = readInfo(in.GetInfo())
+	return out
+}
+
+// foundSessions translates *lockstepv1.SessionList to *FoundSessions.
+func foundSessions(in *lockstepv1.SessionList) (out *FoundSessions) {
+	if in == nil {
+		return nil
+	}
+	out = new(FoundSessions)
+	if list := in.GetSessions(); len(list) > 0 {
+		out.Sessions = make([]SessionInfo, len(list))
+		for i := range list {
+			out.Sessions[i] = sessionInfo(list[i])
+		}
+	}
+	out.Total = in.GetTotal()
+	out.Read = readInfo(in.GetInfo())
+	return out
+}
+
+// fromBlockedRequest translates *lockstepv1.BlockedRequest to BlockedRequest.
+func fromBlockedRequest(in *lockstepv1.BlockedRequest) (out BlockedRequest) {
+	out.Waiter = waiterInfo(in.GetWaiter())
+	out.Behind = WaiterID(in.GetBehind())
+	if list := in.GetHolds(); len(list) > 0 {
+		out.Holds = make([]BlockingLock, len(list))
+		for i := range list {
+			out.Holds[i] = fromBlockingLock(list[i])
+		}
+	}
+	out.MoreHolds = in.GetMoreHolds()
+	return out
+}
+
+// fromBlockingLock translates *lockstepv1.BlockingLock to BlockingLock.
+func fromBlockingLock(in *lockstepv1.BlockingLock) (out BlockingLock) {
+	out.Path = in.GetPath()
+	if list := in.GetHolders(); len(list) > 0 {
+		out.Holders = make([]GrantInfo, len(list))
+		for i := range list {
+			out.Holders[i] = grantInfo(list[i])
+		}
+	}
+	out.MoreHolders = in.GetMoreHolders()
+	if in.GetLockDelay() != nil {
+		out.LockDelay = new(fromLockDelay(in.GetLockDelay()))
+	}
+	if list := in.GetRequests(); len(list) > 0 {
+		out.Requests = make([]BlockedRequest, len(list))
+		for i := range list {
+			out.Requests[i] = fromBlockedRequest(list[i])
+		}
+	}
+	out.MoreRequests = in.GetMoreRequests()
+	out.Waiters = in.GetWaiters()
+	out.WaitingSince = LogTime(in.GetWaitingSinceNs())
+	out.Attempts = fromAttempts(in.GetAttempts())
+	out.Deadlock = in.GetDeadlock()
+	out.Repeated = in.GetRepeated()
+	return out
+}
+
+// waitGraph translates *lockstepv1.WaitGraph to *WaitGraph.
+func waitGraph(in *lockstepv1.WaitGraph) (out *WaitGraph) {
+	if in == nil {
+		return nil
+	}
+	out = new(WaitGraph)
+	if list := in.GetRoots(); len(list) > 0 {
+		out.Roots = make([]BlockingLock, len(list))
+		for i := range list {
+			out.Roots[i] = fromBlockingLock(list[i])
+		}
+	}
+	out.TotalRoots = in.GetTotalRoots()
+	out.TotalWaiters = in.GetTotalWaiters()
+	if list := in.GetSessions(); len(list) > 0 {
+		out.Sessions = make([]SessionInfo, len(list))
+		for i := range list {
+			out.Sessions[i] = sessionInfo(list[i])
+		}
+	}
+	out.Read = readInfo(in.GetInfo())
 	return out
 }
 

@@ -122,6 +122,9 @@ var attacks = map[protoreflect.Name]attack{
 	"list_sessions": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: &lockstepv1.ListSessions{}}}
 	}, func(f *lockstepv1.NodeFrame) bool { return len(f.GetSessionList().GetSessions()) > 0 }},
+	"get_wait_graph": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetWaitGraph{GetWaitGraph: &lockstepv1.GetWaitGraph{Prefix: "/victim"}}}
+	}, forbidden},
 	"list_waiters": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{Prefix: "/victim"}}}
 	}, forbidden},

@@ -78,5 +78,8 @@ func (n *Node) Lag() serve.Lag {
 	return n.server.Lag()
 }
 
+// Blocked returns the ages of the oldest wait, and of the oldest grant that somebody waits or polls for; see serve.Server.Blocked.
+func (n *Node) Blocked() serve.Blocked { return n.server.Blocked() }
+
 // Replica returns the node's state, for bug reports and test oracles.
 func (n *Node) Replica() *replica.Replica { return n.replica }

@@ -466,6 +466,7 @@ func keyChangeOf(m *lockstepv1.KeyChange) history.KeyChange {
 		Data:    string(m.GetData()),
 		Hold:    time.Duration(m.GetHoldNs()),
 		Forced:  m.GetForced(),
+		Attempt: m.GetAttempt(),
 	}
 }
 
@@ -490,12 +491,14 @@ func lockDelayOf(m *lockstepv1.LockDelay) history.LockDelay {
 
 func lockOf(m *lockstepv1.Lock) history.Lock {
 	return history.Lock{
-		Path:       m.GetPath(),
-		Holders:    each(m.GetHolders(), grantOf),
-		LockDelays: each(m.GetLockDelays(), lockDelayOf),
-		Waiters:    m.GetWaiters(),
-		LastToken:  m.GetLastToken(),
-		Value:      valueOf(m.GetValue()),
+		Path:           m.GetPath(),
+		Holders:        each(m.GetHolders(), grantOf),
+		LockDelays:     each(m.GetLockDelays(), lockDelayOf),
+		Waiters:        m.GetWaiters(),
+		LastToken:      m.GetLastToken(),
+		Value:          valueOf(m.GetValue()),
+		WaitingSession: m.GetWaitingSession(),
+		MoreHolders:    m.GetMoreHolders(),
 	}
 }
 

@@ -16,6 +16,9 @@ type Key struct {
 	Waiter uint64
 }
 
+// Last is a key behind that of every request.
+var Last = Key{Rank: math.MaxInt64, Waiter: math.MaxUint64}
+
 // Compare orders keys.
 func (k Key) Compare(l Key) int {
 	if k.Front != l.Front {

@@ -107,6 +107,7 @@ func (t *txn) request(changes bool) *lockstepv1.ClientFrame {
 	for i := range t.keys {
 		k := &t.keys[i]
 		change := &lockstepv1.KeyChange{Path: k.path, Token: k.was.token, UntilNs: k.was.until, Blocked: k.was.blocked}
+		change.Attempt = k.isAttempt() && (!k.confirmed || k.action == put) // a key that is known to be taken was counted then
 		m.Keys = append(m.Keys, change)
 		if changes {
 			change.Action, change.Forced = k.action, k.forced

@@ -41,6 +41,8 @@ type key struct {
 	forced bool
 	// compared is set if the current command has read the value.
 	compared bool
+	// wanted is set if a command would create the key only if it is free, as one that acquires a lock does.
+	wanted bool
 	// creations counts how often this run has created the key; see undoesGrant.
 	creations int
 	// tokenRead is set if the current command has read the token of the new key. It must not delete the key afterwards.
@@ -53,6 +55,9 @@ const (
 	hold   = lockstepv1.KeyAction_KEY_ACTION_HOLD
 	remove = lockstepv1.KeyAction_KEY_ACTION_DELETE
 )
+
+// isAttempt reports whether the run tries to acquire the key. A run that changes the existing key acts as its holder.
+func (k *key) isAttempt() bool { return k.wanted && (k.was.token == 0 || k.action == 0) }
 
 func (k *key) exists() bool {
 	return k.action == put || k.action != remove && (k.was.token != 0 || k.was.blocked)

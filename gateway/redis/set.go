@@ -95,7 +95,10 @@ func (s setOptions) apply(t *txn, command, name, value string) (r reply, err err
 			return null, errExpiry(command)
 		}
 	}
+	used := len(t.keys)
 	k := t.key(name)
+	tested := t.script != noScript && len(t.keys) == used // the script has looked at the key before
+	k.wanted = k.wanted || s.when.name == "nx" || tested && !k.exists()
 	holds := s.when.holds(k)
 	if s.get && k.exists() {
 		r = bulk(k.value())
@@ -128,7 +131,9 @@ func setMany(t *txn, args []string) (reply, error) {
 // setNX is SETNX and MSETNX.
 func setNX(t *txn, args []string) (reply, error) {
 	for i := 1; i < len(args) && len(args)%2 == 1; i += 2 {
-		if t.key(args[i]).exists() {
+		k := t.key(args[i])
+		k.wanted = true
+		if k.exists() {
 			return integer(0), nil
 		}
 	}

@@ -168,7 +168,10 @@ var rules = []rule{
 		"nodes/group/expiry", "nodes/group/quorum", "nodes/group/propose", "nodes/group/replica",
 		"nodes/group/raftwire", "nodes/tracing", "engine/...", "transport/...", "internal/probe",
 	}, "it holds everything that ends with a term"},
+	{"nodes/attempts", []string{"nodes/share", "engine"}, "it counts refusals that are handed in"},
+	{"nodes/selection", []string{"nodes/attempts", "engine", "api/..."}, "it searches a view, and knows no connections"},
 	{"nodes/serve", []string{
+		"nodes/attempts", "nodes/selection",
 		"nodes/audit", "nodes/group/leadership", "nodes/group/expiry", "nodes/group/quorum", "nodes/splitbrain",
 		"nodes/group/propose", "nodes/peerrpc", "nodes/peers", "nodes/group/raftwire", "nodes/group/replica",
 		"nodes/share", "nodes/wire", "nodes/backup", "engine/...", "api/...", "transport/...", "internal/probe", "internal/ratelimit",

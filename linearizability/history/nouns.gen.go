@@ -310,6 +310,7 @@ type KeyChange struct {
 	Data    string        `json:"data,omitzero"`
 	Hold    time.Duration `json:"hold_ns,omitzero"`
 	Forced  bool          `json:"forced,omitzero"`
+	Attempt bool          `json:"attempt,omitzero"`
 }
 
 // KeyState is lockstep.v1.KeyState, whose comments describe the fields.
@@ -331,12 +332,14 @@ type LockDelay struct {
 
 // Lock is lockstep.v1.Lock, whose comments describe the fields.
 type Lock struct {
-	Path       string      `json:"path,omitzero"`
-	Holders    []Grant     `json:"holders,omitzero"`
-	LockDelays []LockDelay `json:"lock_delays,omitzero"`
-	Waiters    uint32      `json:"waiters,omitzero"`
-	LastToken  uint64      `json:"last_token,omitzero,string"`
-	Value      Value       `json:"value,omitzero"`
+	Path           string      `json:"path,omitzero"`
+	Holders        []Grant     `json:"holders,omitzero"`
+	LockDelays     []LockDelay `json:"lock_delays,omitzero"`
+	Waiters        uint32      `json:"waiters,omitzero"`
+	LastToken      uint64      `json:"last_token,omitzero,string"`
+	Value          Value       `json:"value,omitzero"`
+	WaitingSession uint64      `json:"waiting_session,omitzero"`
+	MoreHolders    uint32      `json:"more_holders,omitzero"`
 	// Permits is the total of a counting lock in use.
 	Permits uint32 `json:"permits,omitzero"`
 }

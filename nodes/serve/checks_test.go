@@ -56,6 +56,13 @@ func whole() []*lockstepv1.ClientFrame {
 		}}}},
 		{Body: &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{Session: 1, Owner: 1, Path: "/a", Token: 1}}},
 		{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: "/a", Consistency: c, After: "/a/b"}}},
+		{Body: &lockstepv1.ClientFrame_ListLocks{
+			ListLocks: &lockstepv1.ListLocks{Search: &lockstepv1.LockSearch{Path: "p", Client: "c", Host: "h"}},
+		}},
+		{Body: &lockstepv1.ClientFrame_ListSessions{
+			ListSessions: &lockstepv1.ListSessions{Search: &lockstepv1.SessionSearch{Client: "c", Host: "h"}},
+		}},
+		{Body: &lockstepv1.ClientFrame_GetWaitGraph{GetWaitGraph: &lockstepv1.GetWaitGraph{Prefix: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{Prefix: "/a/", AfterPath: "/a/b"}}},
 		{Body: &lockstepv1.ClientFrame_ListLeftovers{
 			ListLeftovers: &lockstepv1.ListLeftovers{Prefix: "/a", Principal: "p", After: &lockstepv1.Leftover{Path: "/a"}},
@@ -90,7 +97,8 @@ func TestEveryTextAndPathIsChecked(t *testing.T) {
 			if field.FullName() == "lockstep.v1.ShareScript.text" {
 				bad[0] = strings.Repeat("x", MaxScript+1)
 			}
-			if name := field.Name(); name == "path" || name == "prefix" || name == "after" || name == "after_path" || name == "namespace" {
+			name, part := field.Name(), field.FullName() == "lockstep.v1.LockSearch.path"
+			if name == "path" && !part || name == "prefix" || name == "after" || name == "after_path" || name == "namespace" {
 				bad = append(bad, "x", "/a\x00", "/a//b", "/../a")
 			}
 			for _, text := range bad {

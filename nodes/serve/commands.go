@@ -28,6 +28,7 @@ func (q *request) translate() engine.Command {
 	case *engine.ChangeKeys:
 		c.SecretHash, c.Principal = q.keysHash(), q.Principal()
 		q.polls = q.frame.GetChangeKeys().GetPolls()
+		q.attempted = attemptedKeys(q.frame.GetChangeKeys())
 	}
 	return c
 }

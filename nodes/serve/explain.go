@@ -26,6 +26,7 @@ func explain(q *request) {
 	}
 	r, at := v.RulesOf(q.path)
 	out := &lockstepv1.Explanation{Info: v.info, Rules: wire.Rules(at, r), Lock: wire.Lock(&lock, v.now, v.IsLease)}
+	q.addDemand(out.GetLock())
 	var mentioned []engine.SessionID
 	mention := func(id engine.SessionID) {
 		if id != 0 && !slices.Contains(mentioned, id) {

@@ -140,6 +140,7 @@ func (c *keyChange) answerKeys(result engine.Result) {
 			bytes += len(keys.Keys[i].Data)
 		}
 		c.chargeAnswer(bytes)
+		c.countAttempts(keys)
 	}
 	c.request.Decided(result)
 }

@@ -79,13 +79,11 @@ func (q *request) answerLarge(counted time.Duration) {
 	defer q.answering.Unlock()
 	operator := q.operator()
 	q.acquireLargeSlot(operator)
-	defer s.largeSlots.Release()
+	q.turn = &turn{slots: s.largeSlots, clock: s.clocks.Mono, principal: q.Principal(), began: s.clocks.Mono.Now(), counted: counted}
 	if !operator {
-		defer func(began time.Time) {
-			now := s.clocks.Mono.Now()
-			q.conn.account.SettleWork(now.Sub(began), counted, now)
-		}(s.clocks.Mono.Now())
+		q.turn.account = q.conn.account
 	}
+	defer q.turn.end()
 	switch {
 	case q.out.Err() != nil: // the client is gone
 	default:

@@ -44,6 +44,7 @@ func (q *request) newView() *view {
 		clocks.Note(v.now, q.server.clocks.Wall())
 		v.now++
 	}
+	v.info.NowNs = uint64(v.now)
 	for _, m := range clocks.Marks() {
 		v.info.Clocks = append(v.info.Clocks, wire.ClockMark(m.From, m.At))
 	}
@@ -72,6 +73,10 @@ func (p *page) reserve(records, bytes int) bool {
 }
 
 func listLocks(q *request) {
+	if q.frame.GetListLocks().GetSearch() != nil {
+		searchLocks(q)
+		return
+	}
 	m, out := q.frame.GetListLocks(), &lockstepv1.LockList{Info: q.view.info}
 	page := newPage(m.GetLimit())
 	for l := range q.view.Locks(q.path, m.GetAfter()) {
@@ -92,48 +97,38 @@ func listLocks(q *request) {
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: out}})
 }
 
-// describe returns a function that translates a session. With a leadership, it adds what only the leader knows. The client's
-// address and request rate are visible only to its own principal and to operators.
+// describe returns a function that translates a session, and adds the leaderKnowledge.
 func (q *request) describe() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
-	logged := func(info *engine.SessionInfo) *lockstepv1.SessionInfo {
-		out := wire.Session(info)
-		if info.Lease {
-			out.RemainingNs = remaining(q.view.LeaseEnd(info.ID), q.view.now)
-		}
-		return out
-	}
-	if q.leadership == nil {
-		return logged
-	}
-	operator, now := q.operator(), q.server.clocks.Mono.Now()
+	s := q.searcher()
 	return func(info *engine.SessionInfo) *lockstepv1.SessionInfo {
-		out := logged(info)
+		out := wire.Session(info)
+		out.Ending = s.Ending(info)
 		if info.Lease { // it has neither heartbeats nor a connection
+			out.RemainingNs = remaining(q.view.LeaseEnd(info.ID), q.view.now)
 			return out
 		}
-		out.HeardNs = int64(q.leadership.Heard(info.ID))
-		if c := q.server.pushes.conn(info.ID); c != nil && (operator || info.Principal == q.Principal()) {
-			out.RequestsPerSecond, out.Address = c.requestsFor(info.ID, now), c.client.Address
-		}
+		out.HeardNs = int64(s.Leader.Heard(info.ID))
+		out.Address, out.RequestsPerSecond = s.Leader.Connection(info.ID, info.Principal)
 		return out
 	}
 }
 
 func checkListSessions(f *lockstepv1.ClientFrame) string {
-	if only := f.GetListSessions().GetOnly(); len(only) > DefaultPage || !slices.IsSorted(only) {
+	m := f.GetListSessions()
+	if only := m.GetOnly(); len(only) > DefaultPage || !slices.IsSorted(only) {
 		return fmt.Sprintf("%d sessions requested: specify at most %d, in ascending order", len(only), DefaultPage)
 	}
-	return ""
+	return checkSearch(m.GetSearch(), m.GetSearch().GetOrder(), m.GetAfter() != 0)
 }
 
-// sessions yields the sessions and leases whose numbers a request asks for.
-func (v *view) sessions(m *lockstepv1.ListSessions) iter.Seq[engine.SessionInfo] {
-	if len(m.GetOnly()) == 0 {
-		return v.Sessions(engine.SessionID(m.GetAfter()))
+// sessions yields the sessions and leases with numbers beyond after. If only is not empty, it yields no others than these.
+func (v *view) sessions(only []uint64, after uint64) iter.Seq[engine.SessionInfo] {
+	if len(only) == 0 {
+		return v.Sessions(engine.SessionID(after))
 	}
 	var ids []engine.SessionID
-	for _, id := range m.GetOnly() {
-		if id > m.GetAfter() {
+	for _, id := range only {
+		if id > after {
 			ids = append(ids, engine.SessionID(id))
 		}
 	}
@@ -141,9 +136,13 @@ func (v *view) sessions(m *lockstepv1.ListSessions) iter.Seq[engine.SessionInfo]
 }
 
 func listSessions(q *request) {
+	if q.frame.GetListSessions().GetSearch() != nil {
+		searchSessions(q)
+		return
+	}
 	m, out := q.frame.GetListSessions(), &lockstepv1.SessionList{Info: q.view.info}
 	page, describe := newPage(m.GetLimit()), q.describe()
-	for s := range q.view.sessions(m) {
+	for s := range q.view.sessions(m.GetOnly(), m.GetAfter()) {
 		if s.Lease && m.GetWithoutLeases() {
 			continue
 		}

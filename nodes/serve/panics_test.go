@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"testing"
 
+	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -19,6 +20,7 @@ func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 	server := &Server{
 		id: Identity{Node: "n1"}, logger: slog.New(slog.DiscardHandler), largeSlots: share.NewFairSemaphore(1), operators: everybody{},
 	}
+	server.clocks.Mono = clockwork.NewFakeClock()
 	account := share.New(share.DefaultLimits(), nobody).Enter("p")
 	c := server.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(out, maxUnsentBytes)})
 	defer c.out.end(io.ErrClosedPipe)

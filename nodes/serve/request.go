@@ -39,10 +39,14 @@ type request struct {
 	leadership *leadership.Leadership
 	// view is set while a request whose row is asRequested is answered.
 	view *view
+	// turn is set while a large request is answered.
+	turn *turn
 	// expected is set if the answer may be sent in the order of the request's session; see expect.
 	expected bool
 	// polls is ChangeKeys.Polls. It is not written to the log.
 	polls bool
+	// attempted has a bit for each KeyChange.Attempt. These are not written to the log either.
+	attempted uint64
 }
 
 // submit is the common entry for streams and for Handle: it processes f as its row prescribes. It returns once the request is

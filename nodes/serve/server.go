@@ -10,6 +10,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/nodes/attempts"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/group/raftwire"
@@ -127,6 +128,7 @@ type Server struct {
 	pushes    pushes
 	awaits    awaits
 	keyQueues keyQueues
+	attempts  attempts.Table
 	scripts   *share.Cache[[]byte]
 	fresh     freshness
 	started   int64
@@ -208,6 +210,7 @@ func (s *Server) Start(raft Raft, cluster Cluster, asker Asker) {
 func (s *Server) Applied(e *engine.Engine, a *replica.Applied) {
 	e.Searched(s.chargeWork)
 	s.noteACL(e)
+	s.countAttempts(e, a)
 	s.pushes.applied(a)
 	s.awaits.applied(a.Outcome.Events)
 }

@@ -47,6 +47,7 @@ var table = map[protoreflect.Name]*row{
 	// Listings.
 	"list_locks":     {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, answer: listLocks, check: checkListLocks},
 	"list_waiters":   {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, answer: listWaiters, check: checkListWaiters},
+	"get_wait_graph": {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, answer: getWaitGraph},
 	"list_leftovers": {who: readsBelow, path: "prefix", consistency: asRequested, cost: large, answer: listLeftovers, check: checkLeftovers},
 	"list_rules":     {who: readsBelow, path: "path", consistency: asRequested, cost: large, answer: listRules},
 	"explain":        {who: readsLock, path: "path", consistency: asRequested, cost: large, answer: explain},
@@ -77,7 +78,11 @@ func checkBinding(f *lockstepv1.ClientFrame) string {
 }
 
 func checkListLocks(f *lockstepv1.ClientFrame) string {
-	return checkCursor(f.GetListLocks().GetAfter())
+	m := f.GetListLocks()
+	return cmp.Or(
+		checkCursor(m.GetAfter()), checkText("path to search for", m.GetSearch().GetPath(), engine.MaxPathBytes),
+		checkSearch(m.GetSearch(), m.GetSearch().GetOrder(), m.GetAfter() != ""),
+	)
 }
 
 func checkListWaiters(f *lockstepv1.ClientFrame) string {

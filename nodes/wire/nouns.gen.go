@@ -666,6 +666,70 @@ func toLock(in *engine.LockInfo) (out *lockstepv1.Lock) {
 	return out
 }
 
+// WaitGraph translates *engine.WaitGraph to *lockstepv1.WaitGraph.
+func WaitGraph(in *engine.WaitGraph) (out *lockstepv1.WaitGraph) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.WaitGraph)
+	if list := in.Roots; len(list) > 0 {
+		out.Roots = make([]*lockstepv1.BlockingLock, len(list))
+		for i := range list {
+			out.Roots[i] = toBlockingLock(&list[i])
+		}
+	}
+	out.TotalRoots = in.TotalRoots
+	out.TotalWaiters = in.TotalWaiters
+	return out
+}
+
+// toBlockedRequest translates *engine.BlockedRequest to *lockstepv1.BlockedRequest.
+func toBlockedRequest(in *engine.BlockedRequest) (out *lockstepv1.BlockedRequest) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.BlockedRequest)
+	out.Waiter = Waiter(&in.Waiter)
+	if list := in.Holds; len(list) > 0 {
+		out.Holds = make([]*lockstepv1.BlockingLock, len(list))
+		for i := range list {
+			out.Holds[i] = toBlockingLock(&list[i])
+		}
+	}
+	out.MoreHolds = in.MoreHolds
+	out.Behind = uint64(in.Behind)
+	return out
+}
+
+// toBlockingLock translates *engine.BlockingLock to *lockstepv1.BlockingLock.
+func toBlockingLock(in *engine.BlockingLock) (out *lockstepv1.BlockingLock) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.BlockingLock)
+	out.Path = in.Path
+	if list := in.Holders; len(list) > 0 {
+		out.Holders = make([]*lockstepv1.Grant, len(list))
+		for i := range list {
+			out.Holders[i] = Grant(&list[i])
+		}
+	}
+	out.MoreHolders = in.MoreHolders
+	out.LockDelay = toLockDelay(in.LockDelay)
+	if list := in.Requests; len(list) > 0 {
+		out.Requests = make([]*lockstepv1.BlockedRequest, len(list))
+		for i := range list {
+			out.Requests[i] = toBlockedRequest(&list[i])
+		}
+	}
+	out.MoreRequests = in.MoreRequests
+	out.Waiters = in.Waiters
+	out.WaitingSinceNs = uint64(in.WaitingSince)
+	out.Deadlock = in.Deadlock
+	out.Repeated = in.Repeated
+	return out
+}
+
 // toQuota translates *rights.Quota to *lockstepv1.Quota.
 func toQuota(in *rights.Quota) (out *lockstepv1.Quota) {
 	if in == nil {

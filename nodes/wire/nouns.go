@@ -18,7 +18,9 @@ import (
 //lockstep:copy Event(*engine.Event) *lockstepv1.Event Node=- Principal=- ClockNs=- Lease=- Label=-
 //lockstep:copy Session(*engine.SessionInfo) *lockstepv1.SessionInfo Session=ID GrantsPosition=GrantsChanged Ending=-
 //lockstep:also HeardNs=- RequestsPerSecond=- Address=- RemainingNs=-
-//lockstep:copy toLock(*engine.LockInfo) *lockstepv1.Lock State=- NowNs=- WaitingSinceNs=- Attempts=-
+//lockstep:copy toLock(*engine.LockInfo) *lockstepv1.Lock State=- NowNs=- WaitingSinceNs=- Attempts=- WaitingSession=- MoreHolders=-
+//lockstep:copy WaitGraph(*engine.WaitGraph) *lockstepv1.WaitGraph Sessions=- Info=-
+//lockstep:copy toBlockingLock(*engine.BlockingLock) *lockstepv1.BlockingLock Attempts=-
 //lockstep:copy toACL(*rights.List) *lockstepv1.ACL Version=- Principal=- Operator=- Info=- Usage=-
 //lockstep:copy toPassword(*rights.Password) *lockstepv1.Password Hash=- Revoke=-
 //lockstep:copy toAccessRule(*rights.Rule) *lockstepv1.AccessRule Rights=Verbs

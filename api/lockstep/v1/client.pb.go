@@ -353,6 +353,8 @@ const (
 	LockSearch_ORDER_WAITERS LockSearch_Order = 1
 	// The lock with the oldest grant first.
 	LockSearch_ORDER_AGE LockSearch_Order = 2
+	// The lock with the oldest waiter first. Callers that poll count from Attempts.refused_since_ns.
+	LockSearch_ORDER_WAIT LockSearch_Order = 3
 )
 
 // Enum value maps for LockSearch_Order.
@@ -361,11 +363,13 @@ var (
 		0: "ORDER_UNSPECIFIED",
 		1: "ORDER_WAITERS",
 		2: "ORDER_AGE",
+		3: "ORDER_WAIT",
 	}
 	LockSearch_Order_value = map[string]int32{
 		"ORDER_UNSPECIFIED": 0,
 		"ORDER_WAITERS":     1,
 		"ORDER_AGE":         2,
+		"ORDER_WAIT":        3,
 	}
 )
 
@@ -403,8 +407,10 @@ const (
 	SessionSearch_ORDER_UNSPECIFIED SessionSearch_Order = 0
 	// Those that are about to end first, each group by the time that remains.
 	SessionSearch_ORDER_REMAINING SessionSearch_Order = 1
-	// Most grants first.
+	// Most grants first, then most waiters.
 	SessionSearch_ORDER_GRANTS SessionSearch_Order = 2
+	// Most requests per second first.
+	SessionSearch_ORDER_REQUESTS SessionSearch_Order = 3
 )
 
 // Enum value maps for SessionSearch_Order.
@@ -413,11 +419,13 @@ var (
 		0: "ORDER_UNSPECIFIED",
 		1: "ORDER_REMAINING",
 		2: "ORDER_GRANTS",
+		3: "ORDER_REQUESTS",
 	}
 	SessionSearch_Order_value = map[string]int32{
 		"ORDER_UNSPECIFIED": 0,
 		"ORDER_REMAINING":   1,
 		"ORDER_GRANTS":      2,
+		"ORDER_REQUESTS":    3,
 	}
 )
 
@@ -1212,6 +1220,7 @@ type ClientFrame struct {
 	//	*ClientFrame_ListRules
 	//	*ClientFrame_ListDeadlocks
 	//	*ClientFrame_Explain
+	//	*ClientFrame_GetWaitGraph
 	//	*ClientFrame_SetValue
 	//	*ClientFrame_Revoke
 	//	*ClientFrame_RevocationSeen
@@ -1466,6 +1475,15 @@ func (x *ClientFrame) GetExplain() *Explain {
 	return nil
 }
 
+func (x *ClientFrame) GetGetWaitGraph() *GetWaitGraph {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_GetWaitGraph); ok {
+			return x.GetWaitGraph
+		}
+	}
+	return nil
+}
+
 func (x *ClientFrame) GetSetValue() *SetValue {
 	if x != nil {
 		if x, ok := x.Body.(*ClientFrame_SetValue); ok {
@@ -1712,6 +1730,10 @@ type ClientFrame_Explain struct {
 	Explain *Explain `protobuf:"bytes,53,opt,name=explain,proto3,oneof"`
 }
 
+type ClientFrame_GetWaitGraph struct {
+	GetWaitGraph *GetWaitGraph `protobuf:"bytes,54,opt,name=get_wait_graph,json=getWaitGraph,proto3,oneof"`
+}
+
 type ClientFrame_SetValue struct {
 	SetValue *SetValue `protobuf:"bytes,30,opt,name=set_value,json=setValue,proto3,oneof"`
 }
@@ -1824,6 +1846,8 @@ func (*ClientFrame_ListDeadlocks) isClientFrame_Body() {}
 
 func (*ClientFrame_Explain) isClientFrame_Body() {}
 
+func (*ClientFrame_GetWaitGraph) isClientFrame_Body() {}
+
 func (*ClientFrame_SetValue) isClientFrame_Body() {}
 
 func (*ClientFrame_Revoke) isClientFrame_Body() {}
@@ -1897,6 +1921,7 @@ type NodeFrame struct {
 	//	*NodeFrame_RuleList
 	//	*NodeFrame_DeadlockList
 	//	*NodeFrame_Explanation
+	//	*NodeFrame_WaitGraph
 	//	*NodeFrame_ValueSet
 	//	*NodeFrame_Revoked
 	//	*NodeFrame_HeartbeatReply
@@ -2151,6 +2176,15 @@ func (x *NodeFrame) GetExplanation() *Explanation {
 	return nil
 }
 
+func (x *NodeFrame) GetWaitGraph() *WaitGraph {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_WaitGraph); ok {
+			return x.WaitGraph
+		}
+	}
+	return nil
+}
+
 func (x *NodeFrame) GetValueSet() *ValueSet {
 	if x != nil {
 		if x, ok := x.Body.(*NodeFrame_ValueSet); ok {
@@ -2337,6 +2371,10 @@ type NodeFrame_Explanation struct {
 	Explanation *Explanation `protobuf:"bytes,52,opt,name=explanation,proto3,oneof"`
 }
 
+type NodeFrame_WaitGraph struct {
+	WaitGraph *WaitGraph `protobuf:"bytes,54,opt,name=wait_graph,json=waitGraph,proto3,oneof"`
+}
+
 type NodeFrame_ValueSet struct {
 	ValueSet *ValueSet `protobuf:"bytes,30,opt,name=value_set,json=valueSet,proto3,oneof"`
 }
@@ -2420,6 +2458,8 @@ func (*NodeFrame_RuleList) isNodeFrame_Body() {}
 func (*NodeFrame_DeadlockList) isNodeFrame_Body() {}
 
 func (*NodeFrame_Explanation) isNodeFrame_Body() {}
+
+func (*NodeFrame_WaitGraph) isNodeFrame_Body() {}
 
 func (*NodeFrame_ValueSet) isNodeFrame_Body() {}
 
@@ -4140,7 +4180,9 @@ type KeyChange struct {
 	// With PUT and HOLD: the key's time to live, at most 100 years. With 0 it has no end.
 	HoldNs int64 `protobuf:"varint,7,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
 	// With PUT and DELETE: the caller has not made sure that the current key is its own. The grant then ends as broken.
-	Forced        bool `protobuf:"varint,8,opt,name=forced,proto3" json:"forced,omitempty"`
+	Forced bool `protobuf:"varint,8,opt,name=forced,proto3" json:"forced,omitempty"`
+	// The caller wants the key only if it is free. If it is taken, the leader counts a refusal in Attempts.
+	Attempt       bool `protobuf:"varint,9,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4227,6 +4269,13 @@ func (x *KeyChange) GetHoldNs() int64 {
 func (x *KeyChange) GetForced() bool {
 	if x != nil {
 		return x.Forced
+	}
+	return false
+}
+
+func (x *KeyChange) GetAttempt() bool {
+	if x != nil {
+		return x.Attempt
 	}
 	return false
 }
@@ -6688,14 +6737,16 @@ func (x *ListLocks) GetSearch() *LockSearch {
 	return nil
 }
 
-// LockSearch selects the locks that meet all of its conditions. Texts match in any place, and ignore case.
+// LockSearch selects the locks that meet all of its conditions. Texts match in any place, ignore case, and have at most 512 bytes.
+// client, host and session apply to the same holder or waiter.
 type LockSearch struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A part of the path.
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	// A part of the label or principal of a holder or waiter.
 	Client string `protobuf:"bytes,2,opt,name=client,proto3" json:"client,omitempty"`
-	// A part of the host name or address of a holder or waiter.
+	// A part of the host name or address of a holder or waiter. The host name comes from the label. A label in another form than
+	// those of Lockstep's clients and gateways counts as a whole.
 	Host string `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`
 	// If not 0: a session or lease that holds the lock or waits for it.
 	Session uint64           `protobuf:"varint,4,opt,name=session,proto3" json:"session,omitempty"`
@@ -6782,9 +6833,9 @@ type LockList struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Locks []*Lock                `protobuf:"bytes,1,rep,name=locks,proto3" json:"locks,omitempty"`
 	Info  *ReadInfo              `protobuf:"bytes,2,opt,name=info,proto3" json:"info,omitempty"`
-	// There are more locks. Continue after the last path.
+	// There are more locks. Continue after the last path, or with LockSearch.skip.
 	More bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
-	// Only with a search: the number of all matches, and the sessions of the listed holders.
+	// Only with a search: the number of all matches, and the sessions of the listed holders and of Lock.waiting_session.
 	Total         uint64         `protobuf:"varint,4,opt,name=total,proto3" json:"total,omitempty"`
 	Sessions      []*SessionInfo `protobuf:"bytes,5,rep,name=sessions,proto3" json:"sessions,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -7535,10 +7586,10 @@ func (x *DeadlockList) GetInfo() *ReadInfo {
 // GetWaitGraph asks who waits for whom. The response is WaitGraph.
 type GetWaitGraph struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only the trees that have a lock at this path or below it.
+	// Only the trees in which a lock at this path or below it is held or wanted.
 	Prefix      string       `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	Consistency *Consistency `protobuf:"bytes,2,opt,name=consistency,proto3" json:"consistency,omitempty"`
-	// Maximum number of trees, or 0 for the node's default.
+	// Maximum number of trees. 0 means 50, and the node sends at most 500.
 	Limit         uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7596,7 +7647,9 @@ func (x *GetWaitGraph) GetLimit() uint32 {
 }
 
 // WaitGraph has a tree for each first blocker: a lock that others want, and whose holder waits for nothing. A deadlock has no first
-// blocker, so one of its locks is the root.
+// blocker, so one of its locks is the root. Each waiting request is in exactly one tree. If several locks hold it up, it is below one
+// that leads to a deadlock, or else below the one with the oldest grant. Callers that poll for a lock weigh as much as one waiter,
+// but are not counted. One root stands for all locks that the principal may not read.
 type WaitGraph struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Deadlocks come first. The order is otherwise that of the sum of all waiting times in a tree, highest first.
@@ -7695,7 +7748,7 @@ type BlockingLock struct {
 	// The number of requests below it at any depth, listed or not, and the log time at which the oldest one was queued.
 	Waiters        uint32 `protobuf:"varint,7,opt,name=waiters,proto3" json:"waiters,omitempty"`
 	WaitingSinceNs uint64 `protobuf:"varint,8,opt,name=waiting_since_ns,json=waitingSinceNs,proto3" json:"waiting_since_ns,omitempty"`
-	// As in Lock.
+	// As in Lock. They may be those of a lock above or below, if this one keeps its callers out.
 	Attempts *Attempts `protobuf:"bytes,9,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	// The lock is part of a cycle of waits.
 	Deadlock bool `protobuf:"varint,10,opt,name=deadlock,proto3" json:"deadlock,omitempty"`
@@ -7814,9 +7867,13 @@ func (x *BlockingLock) GetRepeated() bool {
 
 // BlockedRequest is a waiting request, with the locks that stay held while it waits and that others want.
 type BlockedRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Waiter        *Waiter                `protobuf:"bytes,1,opt,name=waiter,proto3" json:"waiter,omitempty"`
-	Holds         []*BlockingLock        `protobuf:"bytes,2,rep,name=holds,proto3" json:"holds,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Waiter *Waiter                `protobuf:"bytes,1,opt,name=waiter,proto3" json:"waiter,omitempty"`
+	Holds  []*BlockingLock        `protobuf:"bytes,2,rep,name=holds,proto3" json:"holds,omitempty"`
+	// The number of further such locks.
+	MoreHolds uint32 `protobuf:"varint,3,opt,name=more_holds,json=moreHolds,proto3" json:"more_holds,omitempty"`
+	// If not 0, the lock holds up the request only through this waiter, which is ahead of it in a queue.
+	Behind        uint64 `protobuf:"varint,4,opt,name=behind,proto3" json:"behind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7863,6 +7920,20 @@ func (x *BlockedRequest) GetHolds() []*BlockingLock {
 		return x.Holds
 	}
 	return nil
+}
+
+func (x *BlockedRequest) GetMoreHolds() uint32 {
+	if x != nil {
+		return x.MoreHolds
+	}
+	return 0
+}
+
+func (x *BlockedRequest) GetBehind() uint64 {
+	if x != nil {
+		return x.Behind
+	}
+	return 0
 }
 
 // Explain returns why requests for a lock are waiting.
@@ -12271,6 +12342,50 @@ func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
 	return nil
 }
 
+type GetWaitGraphResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	WaitGraph     *WaitGraph             `protobuf:"bytes,54,opt,name=wait_graph,json=waitGraph,proto3" json:"wait_graph,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetWaitGraphResponse) Reset() {
+	*x = GetWaitGraphResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetWaitGraphResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetWaitGraphResponse) ProtoMessage() {}
+
+func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetWaitGraphResponse.ProtoReflect.Descriptor instead.
+func (*GetWaitGraphResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
+}
+
+func (x *GetWaitGraphResponse) GetWaitGraph() *WaitGraph {
+	if x != nil {
+		return x.WaitGraph
+	}
+	return nil
+}
+
 type ExplainResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Explanation   *Explanation           `protobuf:"bytes,52,opt,name=explanation,proto3" json:"explanation,omitempty"`
@@ -12280,7 +12395,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12292,7 +12407,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12305,7 +12420,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -12324,7 +12439,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12336,7 +12451,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12349,7 +12464,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -12368,7 +12483,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12380,7 +12495,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12393,7 +12508,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -12412,7 +12527,7 @@ type GetClusterResponse struct {
 
 func (x *GetClusterResponse) Reset() {
 	*x = GetClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12424,7 +12539,7 @@ func (x *GetClusterResponse) String() string {
 func (*GetClusterResponse) ProtoMessage() {}
 
 func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12437,7 +12552,7 @@ func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *GetClusterResponse) GetCluster() *Cluster {
@@ -12456,7 +12571,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12468,7 +12583,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12481,7 +12596,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -12500,7 +12615,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12512,7 +12627,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12525,7 +12640,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -12544,7 +12659,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12556,7 +12671,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12569,7 +12684,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -12588,7 +12703,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12600,7 +12715,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12613,7 +12728,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -12633,7 +12748,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12645,7 +12760,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12696,7 +12811,7 @@ type Description_Holder struct {
 
 func (x *Description_Holder) Reset() {
 	*x = Description_Holder{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12708,7 +12823,7 @@ func (x *Description_Holder) String() string {
 func (*Description_Holder) ProtoMessage() {}
 
 func (x *Description_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12785,7 +12900,7 @@ type Description_Request struct {
 
 func (x *Description_Request) Reset() {
 	*x = Description_Request{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12797,7 +12912,7 @@ func (x *Description_Request) String() string {
 func (*Description_Request) ProtoMessage() {}
 
 func (x *Description_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12847,7 +12962,7 @@ type Cluster_Node struct {
 
 func (x *Cluster_Node) Reset() {
 	*x = Cluster_Node{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12859,7 +12974,7 @@ func (x *Cluster_Node) String() string {
 func (*Cluster_Node) ProtoMessage() {}
 
 func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12910,7 +13025,7 @@ type Cluster_Finding struct {
 
 func (x *Cluster_Finding) Reset() {
 	*x = Cluster_Finding{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12922,7 +13037,7 @@ func (x *Cluster_Finding) String() string {
 func (*Cluster_Finding) ProtoMessage() {}
 
 func (x *Cluster_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13030,7 +13145,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"cluster_id\x18\b \x01(\tR\tclusterId\x12=\n" +
 	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\x12\x12\n" +
 	"\x04load\x18\n" +
-	" \x01(\rR\x04load\"\x9c\x12\n" +
+	" \x01(\rR\x04load\"\xdf\x12\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rtrace_context\x18\x12 \x01(\fR\ftraceContext\x12=\n" +
@@ -13059,7 +13174,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
 	"list_rules\x183 \x01(\v2\x16.lockstep.v1.ListRulesH\x00R\tlistRules\x12C\n" +
 	"\x0elist_deadlocks\x184 \x01(\v2\x1a.lockstep.v1.ListDeadlocksH\x00R\rlistDeadlocks\x120\n" +
-	"\aexplain\x185 \x01(\v2\x14.lockstep.v1.ExplainH\x00R\aexplain\x124\n" +
+	"\aexplain\x185 \x01(\v2\x14.lockstep.v1.ExplainH\x00R\aexplain\x12A\n" +
+	"\x0eget_wait_graph\x186 \x01(\v2\x19.lockstep.v1.GetWaitGraphH\x00R\fgetWaitGraph\x124\n" +
 	"\tset_value\x18\x1e \x01(\v2\x15.lockstep.v1.SetValueH\x00R\bsetValue\x12-\n" +
 	"\x06revoke\x18( \x01(\v2\x13.lockstep.v1.RevokeH\x00R\x06revoke\x12F\n" +
 	"\x0frevocation_seen\x18) \x01(\v2\x1b.lockstep.v1.RevocationSeenH\x00R\x0erevocationSeen\x12:\n" +
@@ -13082,7 +13198,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vchange_keys\x18| \x01(\v2\x17.lockstep.v1.ChangeKeysH\x00R\n" +
 	"changeKeys\x12=\n" +
 	"\fshare_script\x18} \x01(\v2\x18.lockstep.v1.ShareScriptH\x00R\vshareScriptB\x06\n" +
-	"\x04body\"\x9e\x0e\n" +
+	"\x04body\"\xd7\x0e\n" +
 	"\tNodeFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\asession\x18\x13 \x01(\x04R\asession\x12\x1a\n" +
@@ -13108,7 +13224,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x0esession_events\x18\x12 \x01(\v2\x1a.lockstep.v1.SessionEventsH\x00R\rsessionEvents\x124\n" +
 	"\trule_list\x182 \x01(\v2\x15.lockstep.v1.RuleListH\x00R\bruleList\x12@\n" +
 	"\rdeadlock_list\x183 \x01(\v2\x19.lockstep.v1.DeadlockListH\x00R\fdeadlockList\x12<\n" +
-	"\vexplanation\x184 \x01(\v2\x18.lockstep.v1.ExplanationH\x00R\vexplanation\x124\n" +
+	"\vexplanation\x184 \x01(\v2\x18.lockstep.v1.ExplanationH\x00R\vexplanation\x127\n" +
+	"\n" +
+	"wait_graph\x186 \x01(\v2\x16.lockstep.v1.WaitGraphH\x00R\twaitGraph\x124\n" +
 	"\tvalue_set\x18\x1e \x01(\v2\x15.lockstep.v1.ValueSetH\x00R\bvalueSet\x120\n" +
 	"\arevoked\x18( \x01(\v2\x14.lockstep.v1.RevokedH\x00R\arevoked\x12F\n" +
 	"\x0fheartbeat_reply\x18d \x01(\v2\x1b.lockstep.v1.HeartbeatReplyH\x00R\x0eheartbeatReply\x12:\n" +
@@ -13259,7 +13377,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12*\n" +
 	"\x04keys\x18\x03 \x03(\v2\x16.lockstep.v1.KeyChangeR\x04keys\x12\x19\n" +
 	"\bis_retry\x18\x04 \x01(\bR\aisRetry\x12\x14\n" +
-	"\x05polls\x18\x05 \x01(\bR\x05polls\"\xdf\x01\n" +
+	"\x05polls\x18\x05 \x01(\bR\x05polls\"\xf9\x01\n" +
 	"\tKeyChange\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x19\n" +
@@ -13268,7 +13386,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x06action\x18\x05 \x01(\x0e2\x16.lockstep.v1.KeyActionR\x06action\x12\x12\n" +
 	"\x04data\x18\x06 \x01(\fR\x04data\x12\x17\n" +
 	"\ahold_ns\x18\a \x01(\x03R\x06holdNs\x12\x16\n" +
-	"\x06forced\x18\b \x01(\bR\x06forced\"\x97\x01\n" +
+	"\x06forced\x18\b \x01(\bR\x06forced\x12\x18\n" +
+	"\aattempt\x18\t \x01(\bR\aattempt\"\x97\x01\n" +
 	"\x04Keys\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12)\n" +
 	"\x04keys\x18\x02 \x03(\v2\x15.lockstep.v1.KeyStateR\x04keys\x12\x17\n" +
@@ -13463,7 +13582,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vconsistency\x18\x02 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x14\n" +
 	"\x05after\x18\x04 \x01(\tR\x05after\x12/\n" +
-	"\x06search\x18\x05 \x01(\v2\x17.lockstep.v1.LockSearchR\x06search\"\xf1\x01\n" +
+	"\x06search\x18\x05 \x01(\v2\x17.lockstep.v1.LockSearchR\x06search\"\x81\x02\n" +
 	"\n" +
 	"LockSearch\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
@@ -13471,11 +13590,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04host\x18\x03 \x01(\tR\x04host\x12\x18\n" +
 	"\asession\x18\x04 \x01(\x04R\asession\x123\n" +
 	"\x05order\x18\x05 \x01(\x0e2\x1d.lockstep.v1.LockSearch.OrderR\x05order\x12\x12\n" +
-	"\x04skip\x18\x06 \x01(\rR\x04skip\"@\n" +
+	"\x04skip\x18\x06 \x01(\rR\x04skip\"P\n" +
 	"\x05Order\x12\x15\n" +
 	"\x11ORDER_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rORDER_WAITERS\x10\x01\x12\r\n" +
-	"\tORDER_AGE\x10\x02\"\xbe\x01\n" +
+	"\tORDER_AGE\x10\x02\x12\x0e\n" +
+	"\n" +
+	"ORDER_WAIT\x10\x03\"\xbe\x01\n" +
 	"\bLockList\x12'\n" +
 	"\x05locks\x18\x01 \x03(\v2\x11.lockstep.v1.LockR\x05locks\x12)\n" +
 	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x12\n" +
@@ -13488,17 +13609,18 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05after\x18\x03 \x01(\x04R\x05after\x12\x12\n" +
 	"\x04only\x18\x04 \x03(\x04R\x04only\x12%\n" +
 	"\x0ewithout_leases\x18\x05 \x01(\bR\rwithoutLeases\x122\n" +
-	"\x06search\x18\x06 \x01(\v2\x1a.lockstep.v1.SessionSearchR\x06search\"\xe6\x01\n" +
+	"\x06search\x18\x06 \x01(\v2\x1a.lockstep.v1.SessionSearchR\x06search\"\xfa\x01\n" +
 	"\rSessionSearch\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x16\n" +
 	"\x06ending\x18\x03 \x01(\bR\x06ending\x126\n" +
 	"\x05order\x18\x04 \x01(\x0e2 .lockstep.v1.SessionSearch.OrderR\x05order\x12\x12\n" +
-	"\x04skip\x18\x05 \x01(\rR\x04skip\"E\n" +
+	"\x04skip\x18\x05 \x01(\rR\x04skip\"Y\n" +
 	"\x05Order\x12\x15\n" +
 	"\x11ORDER_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fORDER_REMAINING\x10\x01\x12\x10\n" +
-	"\fORDER_GRANTS\x10\x02\"\x98\x01\n" +
+	"\fORDER_GRANTS\x10\x02\x12\x12\n" +
+	"\x0eORDER_REQUESTS\x10\x03\"\x98\x01\n" +
 	"\vSessionList\x124\n" +
 	"\bsessions\x18\x01 \x03(\v2\x18.lockstep.v1.SessionInfoR\bsessions\x12)\n" +
 	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x12\n" +
@@ -13562,10 +13684,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\battempts\x18\t \x01(\v2\x15.lockstep.v1.AttemptsR\battempts\x12\x1a\n" +
 	"\bdeadlock\x18\n" +
 	" \x01(\bR\bdeadlock\x12\x1a\n" +
-	"\brepeated\x18\v \x01(\bR\brepeated\"n\n" +
+	"\brepeated\x18\v \x01(\bR\brepeated\"\xa5\x01\n" +
 	"\x0eBlockedRequest\x12+\n" +
 	"\x06waiter\x18\x01 \x01(\v2\x13.lockstep.v1.WaiterR\x06waiter\x12/\n" +
-	"\x05holds\x18\x02 \x03(\v2\x19.lockstep.v1.BlockingLockR\x05holds\"\x8b\x01\n" +
+	"\x05holds\x18\x02 \x03(\v2\x19.lockstep.v1.BlockingLockR\x05holds\x12\x1d\n" +
+	"\n" +
+	"more_holds\x18\x03 \x01(\rR\tmoreHolds\x12\x16\n" +
+	"\x06behind\x18\x04 \x01(\x04R\x06behind\"\x8b\x01\n" +
 	"\aExplain\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12:\n" +
 	"\vconsistency\x18\x02 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x14\n" +
@@ -13925,6 +14050,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\rleftover_list\x18n \x01(\v2\x19.lockstep.v1.LeftoverListR\fleftoverList\"W\n" +
 	"\x15ListDeadlocksResponse\x12>\n" +
 	"\rdeadlock_list\x183 \x01(\v2\x19.lockstep.v1.DeadlockListR\fdeadlockList\"M\n" +
+	"\x14GetWaitGraphResponse\x125\n" +
+	"\n" +
+	"wait_graph\x186 \x01(\v2\x16.lockstep.v1.WaitGraphR\twaitGraph\"M\n" +
 	"\x0fExplainResponse\x12:\n" +
 	"\vexplanation\x184 \x01(\v2\x18.lockstep.v1.ExplanationR\vexplanation\"E\n" +
 	"\x13ListHistoryResponse\x12.\n" +
@@ -13961,7 +14089,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
 	"GetSession\x12\x17.lockstep.v1.GetSession\x1a\x1f.lockstep.v1.GetSessionResponse\x12L\n" +
 	"\fListSessions\x12\x19.lockstep.v1.ListSessions\x1a!.lockstep.v1.ListSessionsResponse\x12C\n" +
-	"\x06Follow\x12\x1a.lockstep.v1.FollowRequest\x1a\x1b.lockstep.v1.FollowResponse0\x012\xd6\t\n" +
+	"\x06Follow\x12\x1a.lockstep.v1.FollowRequest\x1a\x1b.lockstep.v1.FollowResponse0\x012\xa4\n" +
+	"\n" +
 	"\vLockService\x12=\n" +
 	"\aAcquire\x12\x14.lockstep.v1.Acquire\x1a\x1c.lockstep.v1.AcquireResponse\x12=\n" +
 	"\aConvert\x12\x14.lockstep.v1.Convert\x1a\x1c.lockstep.v1.ConvertResponse\x12:\n" +
@@ -13977,7 +14106,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\tListLocks\x12\x16.lockstep.v1.ListLocks\x1a\x1e.lockstep.v1.ListLocksResponse\x12I\n" +
 	"\vListWaiters\x12\x18.lockstep.v1.ListWaiters\x1a .lockstep.v1.ListWaitersResponse\x12O\n" +
 	"\rListLeftovers\x12\x1a.lockstep.v1.ListLeftovers\x1a\".lockstep.v1.ListLeftoversResponse\x12O\n" +
-	"\rListDeadlocks\x12\x1a.lockstep.v1.ListDeadlocks\x1a\".lockstep.v1.ListDeadlocksResponse\x12=\n" +
+	"\rListDeadlocks\x12\x1a.lockstep.v1.ListDeadlocks\x1a\".lockstep.v1.ListDeadlocksResponse\x12L\n" +
+	"\fGetWaitGraph\x12\x19.lockstep.v1.GetWaitGraph\x1a!.lockstep.v1.GetWaitGraphResponse\x12=\n" +
 	"\aExplain\x12\x14.lockstep.v1.Explain\x1a\x1c.lockstep.v1.ExplainResponse\x12I\n" +
 	"\vListHistory\x12\x18.lockstep.v1.ListHistory\x1a .lockstep.v1.ListHistoryResponse\x12;\n" +
 	"\x05Watch\x12\x17.lockstep.v1.StartWatch\x1a\x17.lockstep.v1.WatchFrame0\x012\xf0\x03\n" +
@@ -14004,7 +14134,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 158)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 159)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                      // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
@@ -14160,38 +14290,39 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*ListWaitersResponse)(nil),     // 151: lockstep.v1.ListWaitersResponse
 	(*ListLeftoversResponse)(nil),   // 152: lockstep.v1.ListLeftoversResponse
 	(*ListDeadlocksResponse)(nil),   // 153: lockstep.v1.ListDeadlocksResponse
-	(*ExplainResponse)(nil),         // 154: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 155: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 156: lockstep.v1.GetStatusResponse
-	(*GetClusterResponse)(nil),      // 157: lockstep.v1.GetClusterResponse
-	(*ListMembersResponse)(nil),     // 158: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 159: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 160: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 161: lockstep.v1.SetACLResponse
-	(*OpenSession_Outer)(nil),       // 162: lockstep.v1.OpenSession.Outer
-	(*Description_Holder)(nil),      // 163: lockstep.v1.Description.Holder
-	(*Description_Request)(nil),     // 164: lockstep.v1.Description.Request
-	(*Cluster_Node)(nil),            // 165: lockstep.v1.Cluster.Node
-	(*Cluster_Finding)(nil),         // 166: lockstep.v1.Cluster.Finding
-	(*Member)(nil),                  // 167: lockstep.v1.Member
-	(*Problem)(nil),                 // 168: lockstep.v1.Problem
-	(*Refusal)(nil),                 // 169: lockstep.v1.Refusal
-	(*Position)(nil),                // 170: lockstep.v1.Position
-	(Mode)(0),                       // 171: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 172: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 173: lockstep.v1.Grant
-	(KeyAction)(0),                  // 174: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),             // 175: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 176: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 177: lockstep.v1.WaitOutcome
-	(*Event)(nil),                   // 178: lockstep.v1.Event
-	(*Lock)(nil),                    // 179: lockstep.v1.Lock
-	(Policy)(0),                     // 180: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 181: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 182: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 183: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 184: lockstep.v1.LockDelay
-	(*Attempts)(nil),                // 185: lockstep.v1.Attempts
+	(*GetWaitGraphResponse)(nil),    // 154: lockstep.v1.GetWaitGraphResponse
+	(*ExplainResponse)(nil),         // 155: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 156: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 157: lockstep.v1.GetStatusResponse
+	(*GetClusterResponse)(nil),      // 158: lockstep.v1.GetClusterResponse
+	(*ListMembersResponse)(nil),     // 159: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 160: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 161: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 162: lockstep.v1.SetACLResponse
+	(*OpenSession_Outer)(nil),       // 163: lockstep.v1.OpenSession.Outer
+	(*Description_Holder)(nil),      // 164: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),     // 165: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),            // 166: lockstep.v1.Cluster.Node
+	(*Cluster_Finding)(nil),         // 167: lockstep.v1.Cluster.Finding
+	(*Member)(nil),                  // 168: lockstep.v1.Member
+	(*Problem)(nil),                 // 169: lockstep.v1.Problem
+	(*Refusal)(nil),                 // 170: lockstep.v1.Refusal
+	(*Position)(nil),                // 171: lockstep.v1.Position
+	(Mode)(0),                       // 172: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 173: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 174: lockstep.v1.Grant
+	(KeyAction)(0),                  // 175: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),             // 176: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 177: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 178: lockstep.v1.WaitOutcome
+	(*Event)(nil),                   // 179: lockstep.v1.Event
+	(*Lock)(nil),                    // 180: lockstep.v1.Lock
+	(Policy)(0),                     // 181: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 182: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 183: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 184: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 185: lockstep.v1.LockDelay
+	(*Attempts)(nil),                // 186: lockstep.v1.Attempts
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -14199,9 +14330,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	11,  // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	12,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	167, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	167, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	168, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	168, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	168, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	169, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	10,  // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	17,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	19,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -14223,325 +14354,330 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	83,  // 26: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
 	85,  // 27: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
 	91,  // 28: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
-	44,  // 29: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
-	46,  // 30: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
-	48,  // 31: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
-	49,  // 32: lockstep.v1.ClientFrame.shorten_ttl:type_name -> lockstep.v1.ShortenTTL
-	57,  // 33: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
-	108, // 34: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
-	109, // 35: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
-	117, // 36: lockstep.v1.ClientFrame.get_cluster:type_name -> lockstep.v1.GetCluster
-	112, // 37: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
-	107, // 38: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
-	97,  // 39: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
-	100, // 40: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
-	33,  // 41: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
-	34,  // 42: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
-	35,  // 43: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
-	36,  // 44: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
-	37,  // 45: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
-	41,  // 46: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	168, // 47: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	169, // 48: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
-	18,  // 49: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 50: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 51: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	25,  // 52: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
-	27,  // 53: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
-	28,  // 54: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
-	30,  // 55: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	51,  // 56: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	53,  // 57: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	56,  // 58: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	76,  // 59: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	79,  // 60: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	81,  // 61: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	120, // 62: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	70,  // 63: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	84,  // 64: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	86,  // 65: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	92,  // 66: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
-	45,  // 67: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
-	47,  // 68: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	59,  // 69: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	110, // 70: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	118, // 71: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
-	114, // 72: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	98,  // 73: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	101, // 74: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
-	43,  // 75: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
-	39,  // 76: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
-	42,  // 77: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	170, // 78: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	162, // 79: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	170, // 80: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	170, // 81: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	170, // 82: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
-	16,  // 83: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 84: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	170, // 85: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
-	16,  // 86: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	171, // 87: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	172, // 88: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	173, // 89: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	173, // 90: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	170, // 91: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	170, // 92: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
-	16,  // 93: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	170, // 94: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
-	16,  // 95: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	171, // 96: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
-	16,  // 97: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	171, // 98: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	172, // 99: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
-	38,  // 100: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	174, // 101: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
-	40,  // 102: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	170, // 103: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	173, // 104: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	173, // 105: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	170, // 106: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
-	16,  // 107: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	170, // 108: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
-	16,  // 109: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	170, // 110: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	16,  // 111: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 112: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 113: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
-	2,   // 114: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	173, // 115: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	173, // 116: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	170, // 117: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	175, // 118: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	54,  // 119: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	176, // 120: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	177, // 121: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	170, // 122: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	15,  // 123: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
-	173, // 124: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	173, // 125: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	170, // 126: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	58,  // 127: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
-	60,  // 128: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	3,   // 129: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	170, // 130: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
-	63,  // 131: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	64,  // 132: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	62,  // 133: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	170, // 134: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
-	67,  // 135: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	76,  // 136: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	68,  // 137: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	69,  // 138: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	66,  // 139: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
-	168, // 140: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
-	170, // 141: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	178, // 142: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	170, // 143: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
-	4,   // 144: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	170, // 145: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	178, // 146: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	170, // 147: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
-	73,  // 148: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
-	71,  // 149: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	75,  // 150: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
-	5,   // 151: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
-	179, // 152: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	72,  // 153: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	175, // 154: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
-	71,  // 155: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	78,  // 156: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
-	6,   // 157: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
-	175, // 158: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	72,  // 159: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	71,  // 160: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	176, // 161: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	72,  // 162: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
-	16,  // 163: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	180, // 164: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	181, // 165: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	71,  // 166: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	182, // 167: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	72,  // 168: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	71,  // 169: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	183, // 170: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	72,  // 171: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	71,  // 172: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
-	89,  // 173: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
-	175, // 174: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
-	72,  // 175: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
-	173, // 176: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
-	184, // 177: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
-	90,  // 178: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
-	185, // 179: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
-	176, // 180: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
-	89,  // 181: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
-	71,  // 182: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	179, // 183: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	182, // 184: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	95,  // 185: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	175, // 186: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	72,  // 187: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	93,  // 188: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	163, // 189: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	164, // 190: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
-	94,  // 191: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
-	176, // 192: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	96,  // 193: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
-	171, // 194: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
-	173, // 195: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
-	184, // 196: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
-	176, // 197: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
-	71,  // 198: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	103, // 199: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	104, // 200: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	105, // 201: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	72,  // 202: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	99,  // 203: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	106, // 204: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	71,  // 205: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
-	102, // 206: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
-	102, // 207: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
-	72,  // 208: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
-	7,   // 209: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
-	16,  // 210: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	98,  // 211: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	106, // 212: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
-	8,   // 213: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	111, // 214: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	167, // 215: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	113, // 216: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	113, // 217: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	116, // 218: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	115, // 219: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	113, // 220: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	113, // 221: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	165, // 222: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
-	166, // 223: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
-	167, // 224: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	167, // 225: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	170, // 226: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	125, // 227: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	123, // 228: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	122, // 229: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	121, // 230: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	124, // 231: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
-	168, // 232: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	53,  // 233: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	70,  // 234: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 235: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
-	18,  // 236: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 237: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 238: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	25,  // 239: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
-	25,  // 240: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	59,  // 241: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	25,  // 242: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
-	53,  // 243: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	79,  // 244: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	27,  // 245: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 246: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	27,  // 247: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 248: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	27,  // 249: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	30,  // 250: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	51,  // 251: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	56,  // 252: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	45,  // 253: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	47,  // 254: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	25,  // 255: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	25,  // 256: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	84,  // 257: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	76,  // 258: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	81,  // 259: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	101, // 260: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	86,  // 261: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	92,  // 262: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	114, // 263: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	120, // 264: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	118, // 265: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
-	110, // 266: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	110, // 267: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	98,  // 268: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	25,  // 269: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	173, // 270: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	167, // 271: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
-	120, // 272: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
-	17,  // 273: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	19,  // 274: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	21,  // 275: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
-	23,  // 276: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
-	24,  // 277: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	57,  // 278: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	49,  // 279: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
-	52,  // 280: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	77,  // 281: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	128, // 282: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	26,  // 283: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	31,  // 284: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	32,  // 285: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	29,  // 286: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	50,  // 287: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	55,  // 288: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	44,  // 289: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	46,  // 290: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	48,  // 291: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	82,  // 292: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	83,  // 293: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	74,  // 294: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	80,  // 295: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	100, // 296: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	85,  // 297: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	91,  // 298: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	112, // 299: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	63,  // 300: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
-	119, // 301: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	117, // 302: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
-	108, // 303: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	109, // 304: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	97,  // 305: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	107, // 306: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	126, // 307: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	130, // 308: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	131, // 309: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	132, // 310: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
-	133, // 311: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
-	134, // 312: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	135, // 313: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	136, // 314: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
-	137, // 315: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	138, // 316: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	129, // 317: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	139, // 318: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	140, // 319: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	141, // 320: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	142, // 321: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	143, // 322: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	144, // 323: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	145, // 324: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	146, // 325: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	147, // 326: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	148, // 327: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	149, // 328: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	150, // 329: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	151, // 330: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	152, // 331: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	153, // 332: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	154, // 333: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	155, // 334: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	65,  // 335: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	156, // 336: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	157, // 337: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
-	158, // 338: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	159, // 339: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	160, // 340: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	161, // 341: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	127, // 342: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	308, // [308:343] is the sub-list for method output_type
-	273, // [273:308] is the sub-list for method input_type
-	273, // [273:273] is the sub-list for extension type_name
-	273, // [273:273] is the sub-list for extension extendee
-	0,   // [0:273] is the sub-list for field type_name
+	87,  // 29: lockstep.v1.ClientFrame.get_wait_graph:type_name -> lockstep.v1.GetWaitGraph
+	44,  // 30: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
+	46,  // 31: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
+	48,  // 32: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
+	49,  // 33: lockstep.v1.ClientFrame.shorten_ttl:type_name -> lockstep.v1.ShortenTTL
+	57,  // 34: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
+	108, // 35: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
+	109, // 36: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
+	117, // 37: lockstep.v1.ClientFrame.get_cluster:type_name -> lockstep.v1.GetCluster
+	112, // 38: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
+	107, // 39: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
+	97,  // 40: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
+	100, // 41: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
+	33,  // 42: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
+	34,  // 43: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
+	35,  // 44: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
+	36,  // 45: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
+	37,  // 46: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
+	41,  // 47: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
+	169, // 48: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	170, // 49: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
+	18,  // 50: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 51: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 52: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	25,  // 53: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
+	27,  // 54: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
+	28,  // 55: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
+	30,  // 56: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
+	51,  // 57: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	53,  // 58: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	56,  // 59: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	76,  // 60: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	79,  // 61: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	81,  // 62: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	120, // 63: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	70,  // 64: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	84,  // 65: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	86,  // 66: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	92,  // 67: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	88,  // 68: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
+	45,  // 69: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
+	47,  // 70: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
+	59,  // 71: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	110, // 72: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	118, // 73: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
+	114, // 74: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	98,  // 75: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	101, // 76: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
+	43,  // 77: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
+	39,  // 78: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
+	42,  // 79: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
+	171, // 80: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	163, // 81: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	171, // 82: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	171, // 83: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	171, // 84: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
+	16,  // 85: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 86: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
+	171, // 87: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	16,  // 88: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
+	172, // 89: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	173, // 90: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	174, // 91: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	174, // 92: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	171, // 93: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	171, // 94: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	16,  // 95: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
+	171, // 96: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	16,  // 97: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
+	172, // 98: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	16,  // 99: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
+	172, // 100: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	173, // 101: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	38,  // 102: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
+	175, // 103: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	40,  // 104: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
+	171, // 105: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	174, // 106: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	174, // 107: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	171, // 108: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	16,  // 109: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
+	171, // 110: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	16,  // 111: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
+	171, // 112: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	16,  // 113: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 114: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 115: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
+	2,   // 116: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
+	174, // 117: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	174, // 118: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	171, // 119: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	176, // 120: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	54,  // 121: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	177, // 122: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	178, // 123: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	171, // 124: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	15,  // 125: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
+	174, // 126: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	174, // 127: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	171, // 128: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	58,  // 129: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
+	60,  // 130: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	3,   // 131: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
+	171, // 132: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	63,  // 133: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	64,  // 134: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	62,  // 135: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
+	171, // 136: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	67,  // 137: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	76,  // 138: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	68,  // 139: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	69,  // 140: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	66,  // 141: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
+	169, // 142: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	171, // 143: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	179, // 144: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	171, // 145: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	4,   // 146: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	171, // 147: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	179, // 148: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	171, // 149: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	73,  // 150: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
+	71,  // 151: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	75,  // 152: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
+	5,   // 153: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
+	180, // 154: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	72,  // 155: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	176, // 156: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	71,  // 157: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	78,  // 158: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
+	6,   // 159: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
+	176, // 160: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	72,  // 161: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	71,  // 162: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	177, // 163: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	72,  // 164: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	16,  // 165: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	181, // 166: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	182, // 167: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	71,  // 168: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	183, // 169: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	72,  // 170: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	71,  // 171: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	184, // 172: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	72,  // 173: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	71,  // 174: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
+	89,  // 175: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
+	176, // 176: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	72,  // 177: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
+	174, // 178: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	185, // 179: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	90,  // 180: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
+	186, // 181: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	177, // 182: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	89,  // 183: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
+	71,  // 184: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	180, // 185: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	183, // 186: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	95,  // 187: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	176, // 188: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	72,  // 189: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	93,  // 190: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
+	164, // 191: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	165, // 192: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	94,  // 193: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
+	177, // 194: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	96,  // 195: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
+	172, // 196: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
+	174, // 197: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
+	185, // 198: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
+	177, // 199: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
+	71,  // 200: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	103, // 201: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	104, // 202: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	105, // 203: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	72,  // 204: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	99,  // 205: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	106, // 206: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	71,  // 207: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
+	102, // 208: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
+	102, // 209: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
+	72,  // 210: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
+	7,   // 211: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
+	16,  // 212: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	98,  // 213: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	106, // 214: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	8,   // 215: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	111, // 216: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	168, // 217: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	113, // 218: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	113, // 219: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	116, // 220: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	115, // 221: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	113, // 222: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	113, // 223: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	166, // 224: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	167, // 225: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
+	168, // 226: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	168, // 227: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	171, // 228: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	125, // 229: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	123, // 230: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	122, // 231: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	121, // 232: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	124, // 233: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
+	169, // 234: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	53,  // 235: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	70,  // 236: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 237: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
+	18,  // 238: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 239: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 240: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	25,  // 241: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
+	25,  // 242: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	59,  // 243: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	25,  // 244: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
+	53,  // 245: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	79,  // 246: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	27,  // 247: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 248: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	27,  // 249: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 250: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	27,  // 251: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	30,  // 252: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	51,  // 253: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	56,  // 254: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	45,  // 255: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	47,  // 256: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	25,  // 257: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	25,  // 258: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	84,  // 259: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	76,  // 260: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	81,  // 261: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	101, // 262: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	86,  // 263: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	88,  // 264: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
+	92,  // 265: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	114, // 266: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	120, // 267: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	118, // 268: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
+	110, // 269: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	110, // 270: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	98,  // 271: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	25,  // 272: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	174, // 273: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	168, // 274: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	120, // 275: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 276: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 277: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 278: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
+	23,  // 279: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
+	24,  // 280: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	57,  // 281: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	49,  // 282: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
+	52,  // 283: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	77,  // 284: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	128, // 285: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	26,  // 286: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	31,  // 287: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	32,  // 288: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	29,  // 289: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	50,  // 290: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	55,  // 291: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	44,  // 292: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	46,  // 293: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	48,  // 294: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	82,  // 295: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	83,  // 296: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	74,  // 297: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	80,  // 298: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	100, // 299: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	85,  // 300: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	87,  // 301: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
+	91,  // 302: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	112, // 303: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	63,  // 304: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
+	119, // 305: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	117, // 306: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	108, // 307: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	109, // 308: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	97,  // 309: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	107, // 310: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	126, // 311: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	130, // 312: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	131, // 313: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	132, // 314: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
+	133, // 315: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
+	134, // 316: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	135, // 317: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	136, // 318: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
+	137, // 319: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	138, // 320: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	129, // 321: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	139, // 322: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	140, // 323: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	141, // 324: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	142, // 325: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	143, // 326: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	144, // 327: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	145, // 328: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	146, // 329: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	147, // 330: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	148, // 331: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	149, // 332: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	150, // 333: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	151, // 334: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	152, // 335: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	153, // 336: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	154, // 337: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
+	155, // 338: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	156, // 339: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	65,  // 340: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	157, // 341: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	158, // 342: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	159, // 343: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	160, // 344: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	161, // 345: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	162, // 346: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	127, // 347: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	312, // [312:348] is the sub-list for method output_type
+	276, // [276:312] is the sub-list for method input_type
+	276, // [276:276] is the sub-list for extension type_name
+	276, // [276:276] is the sub-list for extension extendee
+	0,   // [0:276] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -14571,6 +14707,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_ListRules)(nil),
 		(*ClientFrame_ListDeadlocks)(nil),
 		(*ClientFrame_Explain)(nil),
+		(*ClientFrame_GetWaitGraph)(nil),
 		(*ClientFrame_SetValue)(nil),
 		(*ClientFrame_Revoke)(nil),
 		(*ClientFrame_RevocationSeen)(nil),
@@ -14611,6 +14748,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*NodeFrame_RuleList)(nil),
 		(*NodeFrame_DeadlockList)(nil),
 		(*NodeFrame_Explanation)(nil),
+		(*NodeFrame_WaitGraph)(nil),
 		(*NodeFrame_ValueSet)(nil),
 		(*NodeFrame_Revoked)(nil),
 		(*NodeFrame_HeartbeatReply)(nil),
@@ -14665,7 +14803,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   158,
+			NumMessages:   159,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -981,7 +981,7 @@ type Grant struct {
 	Revocation uint64 `protobuf:"varint,40,opt,name=revocation,proto3" json:"revocation,omitempty"`
 	// The grant outlives its session. After the session has ended, session and owner are 0.
 	Persistent bool `protobuf:"varint,41,opt,name=persistent,proto3" json:"persistent,omitempty"`
-	// session is the number of a lease. Only Lock.holders says so.
+	// session is the number of a lease. Only Lock.holders and BlockingLock.holders say so.
 	Lease bool `protobuf:"varint,42,opt,name=lease,proto3" json:"lease,omitempty"`
 	// An address of the holder's job or trace, as the holder gave it, or empty. Only listings and explanations have it.
 	Link string `protobuf:"bytes,43,opt,name=link,proto3" json:"link,omitempty"`
@@ -1471,7 +1471,11 @@ type Lock struct {
 	// Only in searches and explanations: the log time at which the oldest waiter was queued, or 0.
 	WaitingSinceNs uint64 `protobuf:"varint,8,opt,name=waiting_since_ns,json=waitingSinceNs,proto3" json:"waiting_since_ns,omitempty"`
 	// Likewise. Unset unless an attempt was refused recently.
-	Attempts      *Attempts `protobuf:"bytes,9,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	Attempts *Attempts `protobuf:"bytes,9,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	// Likewise: the session of the oldest waiter, or 0.
+	WaitingSession uint64 `protobuf:"varint,10,opt,name=waiting_session,json=waitingSession,proto3" json:"waiting_session,omitempty"`
+	// A search lists the 100 oldest holders. This is the number of the others.
+	MoreHolders   uint32 `protobuf:"varint,11,opt,name=more_holders,json=moreHolders,proto3" json:"more_holders,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1576,13 +1580,27 @@ func (x *Lock) GetAttempts() *Attempts {
 	return nil
 }
 
+func (x *Lock) GetWaitingSession() uint64 {
+	if x != nil {
+		return x.WaitingSession
+	}
+	return 0
+}
+
+func (x *Lock) GetMoreHolders() uint32 {
+	if x != nil {
+		return x.MoreHolders
+	}
+	return 0
+}
+
 // Attempts counts the recent requests for a lock. It shows callers that try again and again instead of waiting, as Redis clients
-// do. Only the leader knows it.
+// do. Only the leader knows it. It counts from the first refusal on, over the last two to four minutes.
 type Attempts struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Granted uint64                 `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
 	Refused uint64                 `protobuf:"varint,2,opt,name=refused,proto3" json:"refused,omitempty"`
-	// The log time since which every attempt was refused, or 0 if the last one was granted.
+	// The log time since which every attempt was refused, or 0 if the last one was granted or nobody tries any more.
 	RefusedSinceNs uint64 `protobuf:"varint,3,opt,name=refused_since_ns,json=refusedSinceNs,proto3" json:"refused_since_ns,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -1731,7 +1749,8 @@ type SessionInfo struct {
 	Lease bool `protobuf:"varint,19,opt,name=lease,proto3" json:"lease,omitempty"`
 	// The time until a lease ends, unless it is extended. 0 if it has no end or waits.
 	RemainingNs int64 `protobuf:"varint,20,opt,name=remaining_ns,json=remainingNs,proto3" json:"remaining_ns,omitempty"`
-	// It is about to end: it has missed heartbeats, or it is a lease of which little remains.
+	// It is about to end: it has missed heartbeats, or it is a lease of which little remains: at most a quarter of
+	// its TTL, and at most a minute. The second rule also applies to a session that its client has left.
 	Ending        bool `protobuf:"varint,21,opt,name=ending,proto3" json:"ending,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2872,7 +2891,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x04mode\x18\x01 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x19\n" +
 	"\buntil_ns\x18\x03 \x01(\x04R\auntilNs\x12\x18\n" +
-	"\apermits\x182 \x01(\rR\apermits\"\x86\x03\n" +
+	"\apermits\x182 \x01(\rR\apermits\"\xd2\x03\n" +
 	"\x04Lock\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12,\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x16.lockstep.v1.LockStateR\x05state\x12,\n" +
@@ -2885,7 +2904,10 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x06now_ns\x18\a \x01(\x04R\x05nowNs\x12(\n" +
 	"\x05value\x18\x1e \x01(\v2\x12.lockstep.v1.ValueR\x05value\x12(\n" +
 	"\x10waiting_since_ns\x18\b \x01(\x04R\x0ewaitingSinceNs\x121\n" +
-	"\battempts\x18\t \x01(\v2\x15.lockstep.v1.AttemptsR\battempts\"h\n" +
+	"\battempts\x18\t \x01(\v2\x15.lockstep.v1.AttemptsR\battempts\x12'\n" +
+	"\x0fwaiting_session\x18\n" +
+	" \x01(\x04R\x0ewaitingSession\x12!\n" +
+	"\fmore_holders\x18\v \x01(\rR\vmoreHolders\"h\n" +
 	"\bAttempts\x12\x18\n" +
 	"\agranted\x18\x01 \x01(\x04R\agranted\x12\x18\n" +
 	"\arefused\x18\x02 \x01(\x04R\arefused\x12(\n" +

@@ -606,6 +606,7 @@ func (x *KeyChange) encode(e *encoder) {
 	e.data(50, x.Data)
 	e.number(56, uint64(x.HoldNs))
 	e.number(64, protowire.EncodeBool(x.Forced))
+	e.number(72, protowire.EncodeBool(x.Attempt))
 }
 
 func (x *KeyChange) decode(d *decoder) {
@@ -627,6 +628,8 @@ func (x *KeyChange) decode(d *decoder) {
 			x.HoldNs = int64(d.number())
 		case 64:
 			x.Forced = d.number() != 0
+		case 72:
+			x.Attempt = d.number() != 0
 		default:
 			d.giveUp()
 		}
@@ -749,6 +752,8 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "list_deadlocks"
 	case *ClientFrame_Explain:
 		return "explain"
+	case *ClientFrame_GetWaitGraph:
+		return "get_wait_graph"
 	case *ClientFrame_SetValue:
 		return "set_value"
 	case *ClientFrame_Revoke:

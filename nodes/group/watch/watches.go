@@ -155,11 +155,11 @@ func (p *pump) snapshot(w *watch) (view *engine.FilteredView, err error) {
 // list sends the locks that w covers. It writes each frame immediately, because the listing may be
 // too large to hold in memory.
 func (p *pump) list(w *watch, view *engine.FilteredView) error {
-	list, size := p.newList(w), 0
+	list, size := p.newList(w, view.Time()), 0
 	send := func(more bool) error {
 		list.More = more
 		p.send(&lockstepv1.WatchFrame{Watch: w.id, Body: &lockstepv1.WatchFrame_Listing{Listing: list}})
-		list, size = p.newList(w), 0
+		list, size = p.newList(w, view.Time()), 0
 		return p.flush()
 	}
 	for lock := range view.Parts(w.prefix, "", recordHolders) {
@@ -177,8 +177,8 @@ func (p *pump) list(w *watch, view *engine.FilteredView) error {
 	return send(false)
 }
 
-func (p *pump) newList(w *watch) *lockstepv1.LockList {
-	info := &lockstepv1.ReadInfo{Node: p.deps.Node, Position: wire.Position(w.after), AgeNs: -1}
+func (p *pump) newList(w *watch, now engine.LogTime) *lockstepv1.LockList {
+	info := &lockstepv1.ReadInfo{Node: p.deps.Node, Position: wire.Position(w.after), AgeNs: -1, NowNs: uint64(now)}
 	for _, m := range p.hub.marks() {
 		info.Clocks = append(info.Clocks, wire.ClockMark(m.From, m.At))
 	}

@@ -1,0 +1,101 @@
+package engine
+
+import "iter"
+
+// LockRef refers to a lock in a view. Unlike a LockInfo it costs no allocation, so a search can look at all locks.
+type LockRef struct{ l *lock }
+
+// Scan yields the readable locks at and below prefix, by path. It includes those that are not Used.
+func (s *FilteredView) Scan(prefix string) iter.Seq2[string, LockRef] {
+	return func(yield func(string, LockRef) bool) {
+		for path, l := range s.below(prefix, "") {
+			if !yield(path, LockRef{l}) {
+				return
+			}
+		}
+	}
+}
+
+// Ref returns the lock at a path, if Scan would yield it.
+func (s *FilteredView) Ref(path string) (LockRef, bool) {
+	l, found := s.view.locks.Get(path)
+	if !found || !s.Reads(path) {
+		return LockRef{}, false
+	}
+	return LockRef{l}, true
+}
+
+// ClientOf returns the client of a session that the principal has seen, or nil if the session is gone.
+func (s *FilteredView) ClientOf(id SessionID) *Client {
+	if record, found := s.view.sessions.Get(id); found {
+		return record.client
+	}
+	return nil
+}
+
+// Used reports whether the lock is held, waited for, under a lock delay, or has a value.
+func (r LockRef) Used() bool { return r.l.used() }
+
+// Waiters returns the number of requests that wait for the lock.
+func (r LockRef) Waiters() int {
+	if r.l.line == nil {
+		return 0
+	}
+	return r.l.line.wanted
+}
+
+// HeldSince returns the log time of the oldest grant.
+func (r LockRef) HeldSince() (since LogTime, held bool) {
+	if only := &r.l.holders.only; only.token != 0 {
+		return only.sinceTime, true
+	}
+	if r.l.holders.len() == 0 {
+		return 0, false
+	}
+	_, first, _ := r.l.holders.tree.Min() // tokens rise with time
+	return first.sinceTime, true
+}
+
+// OldestWaiter returns the session of the request that has waited longest, and when it was queued. Both are 0 if nobody waits.
+func (r LockRef) OldestWaiter() (SessionID, LogTime) {
+	if r.Waiters() == 0 {
+		return 0, 0
+	}
+	var oldest *waiter
+	for _, w := range r.l.line.waiters.All() {
+		if (oldest == nil || w.id < oldest.id) && w.wanted(r.l.path) != nil {
+			oldest = w
+		}
+	}
+	return oldest.session, oldest.sinceTime
+}
+
+// Involves reports whether the session of a holder or waiter matches.
+func (r LockRef) Involves(matches func(SessionID) bool) bool {
+	for g := range r.l.holders.all() {
+		if g.session != 0 && matches(g.session) {
+			return true
+		}
+	}
+	if r.Waiters() == 0 {
+		return false
+	}
+	for _, w := range r.l.line.waiters.All() {
+		if w.wanted(r.l.path) != nil && matches(w.session) {
+			return true
+		}
+	}
+	return false
+}
+
+// Info describes the lock with its oldest holders, at most limit. It also returns the number of the other holders.
+func (r LockRef) Info(limit int) (info LockInfo, more int) {
+	info = r.l.besideHolders()
+	for g := range r.l.holders.all() {
+		if len(info.Holders) == limit {
+			break
+		}
+		info.Holders = append(info.Holders, r.l.listed(g))
+	}
+	return info, r.l.holders.len() - len(info.Holders)
+}

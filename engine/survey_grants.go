@@ -1,0 +1,248 @@
+package engine
+
+import (
+	"iter"
+	"slices"
+
+	"lockstep/engine/mode"
+)
+
+// grantsKey identifies the grants and lock delays that count at a lock in one mode.
+type grantsKey struct {
+	lock *lock
+	// except, if not zero, is an owner whose grants do not count, because an owner does not wait for itself.
+	except Outer
+	// mayStay is the number of permits that need not come back.
+	mayStay uint32
+	mode    Mode
+	// below selects those below the lock instead of its own.
+	below bool
+}
+
+func (k *grantsKey) excepts(g *grant) bool {
+	return g.session != 0 && k.except == Outer{g.session, g.owner}
+}
+
+// occupancy sums up the grants and lock delays of one lock, by mode.
+type occupancy [mode.Last + 1]struct {
+	grants, delays int
+	// oldest has one grant more than a tree lists, because one may be excepted.
+	oldest []*grant
+	// delay is the lock delay that ends last.
+	delay *LockDelay
+}
+
+// occupancyOf returns the occupancy of a lock. That of nil is empty.
+func (s *survey) occupancyOf(l *lock) *occupancy {
+	if known := s.occupancies[l]; known != nil {
+		return known
+	}
+	c := new(occupancy)
+	s.occupancies[l] = c
+	if l == nil {
+		return c
+	}
+	for g := range l.holders.all() {
+		s.step()
+		in := &c[g.mode]
+		in.grants++
+		if len(in.oldest) <= maxTreeHolders {
+			in.oldest = append(in.oldest, g)
+		}
+	}
+	if l.line != nil {
+		for _, d := range l.line.lockDelays.All() {
+			in := &c[d.Mode]
+			in.delays++
+			if in.delay == nil || d.Until > in.delay.Until {
+				in.delay = new(d.LockDelay)
+			}
+		}
+	}
+	return c
+}
+
+// count returns how many grants and lock delays of the lock itself a key selects.
+func (s *survey) count(k *grantsKey) int {
+	in := &s.occupancyOf(k.lock)[k.mode]
+	if own, lives := s.e.sessions.Get(k.except.Session); lives {
+		if g, held := k.lock.ofOwner(own, k.except.Owner); held && g.mode == k.mode {
+			return in.grants + in.delays - 1
+		}
+	}
+	return in.grants + in.delays
+}
+
+// waitForGrants makes a request wait for what a key selects, at the lock and below it.
+func (s *survey) waitForGrants(v *vertex, k grantsKey) {
+	if s.count(&k) > 0 {
+		v.waitFor(arc{end: s.held(k)})
+	}
+	if in := &s.occupancyOf(k.lock)[k.mode]; int(k.lock.granted.Of(k.mode)) > in.grants+in.delays {
+		if below := s.below(k); len(below.out) > 0 {
+			v.waitFor(arc{end: below})
+		}
+	}
+}
+
+// held returns the vertexHeld of a key.
+func (s *survey) held(k grantsKey) *vertex {
+	if known := s.byGrants[k]; known != nil {
+		return known
+	}
+	v := s.add(&vertex{kind: vertexHeld, grants: new(k), since: s.e.time, pending: -int64(k.mayStay)})
+	if g := s.oldest(v); g != nil {
+		v.since = g.sinceTime
+	}
+	s.byGrants[k] = v
+	s.heldAt[k.lock.path] = append(s.heldAt[k.lock.path], v)
+	return v
+}
+
+// oldest returns the oldest grant of a vertexHeld, or nil.
+func (s *survey) oldest(v *vertex) *grant {
+	for _, g := range s.occupancyOf(v.grants.lock)[v.grants.mode].oldest {
+		if !v.grants.excepts(g) {
+			return g
+		}
+	}
+	return nil
+}
+
+// below returns the vertexBelow of a key. There may be a million locks below, so it waits only for the oldest among the first ones.
+// addOwners adds those that can be part of a deadlock.
+func (s *survey) below(k grantsKey) *vertex {
+	k.below = true
+	if known := s.byGrants[k]; known != nil {
+		return known
+	}
+	v := s.add(&vertex{kind: vertexBelow, grants: new(k), since: never})
+	s.byGrants[k] = v
+	s.heldBelow[k.lock.path] = append(s.heldBelow[k.lock.path], v)
+	oldest, examined := grantsKey{except: k.except}, 0
+	for path, l := range s.e.locks.From(k.lock.path + "/") {
+		if !within(path, k.lock.path) || oldest.lock != nil && examined >= maxLocksExamined || !s.afford(&k) {
+			break
+		}
+		examined++
+		if m, since := s.firstAnnounced(l, &k); since < v.since {
+			oldest.lock, oldest.mode, v.since = l, m, since
+		}
+	}
+	if oldest.lock != nil {
+		v.waitFor(arc{end: s.held(oldest)})
+	}
+	return v
+}
+
+// firstAnnounced returns the mode and the start of a lock's first grant or lock delay that counts for a key above. Without one, the
+// start is never.
+func (s *survey) firstAnnounced(l *lock, k *grantsKey) (Mode, LogTime) {
+	for g := range l.holders.all() {
+		if mode.Intent(g.mode) == k.mode && !k.excepts(g) {
+			return g.mode, g.sinceTime
+		}
+		if !s.afford(k) {
+			break
+		}
+	}
+	if l.line != nil {
+		for _, d := range l.line.lockDelays.All() {
+			if mode.Intent(d.Mode) == k.mode {
+				return d.Mode, s.e.time
+			}
+			if !s.afford(k) {
+				break
+			}
+		}
+	}
+	return 0, never
+}
+
+// afford reports whether a step for a key is allowed; see maxUnsharedSteps.
+func (s *survey) afford(k *grantsKey) bool {
+	s.step()
+	if k.except == (Outer{}) {
+		return true
+	}
+	s.spare--
+	return s.spare >= 0
+}
+
+// affordable returns those vertices of one path that may be examined for one more grant; see maxUnsharedSteps.
+func (s *survey) affordable(all []*vertex) []*vertex {
+	n := min(len(all), mode.Last+max(s.spare, 0))
+	s.spare -= max(n-mode.Last, 0)
+	return all[:n]
+}
+
+// addOwners makes grants wait for the requests of their owners. A grant that is being revoked will end, and waits for nothing.
+func (s *survey) addOwners() {
+	owners, vertices := s.waitingOwners()
+	if len(s.heldBelow) > 0 {
+		for k, token := range s.owned(owners) {
+			s.announce(k, token)
+		}
+	}
+	for k, token := range s.owned(owners) {
+		for _, v := range s.affordable(s.heldAt[k.path]) {
+			if g, _ := v.grants.lock.holders.get(token); g.mode == v.grants.mode && !v.grants.excepts(g) && inTheWay(g) {
+				v.waitFor(arc{vertices[Outer{g.session, g.owner}], g})
+			}
+		}
+	}
+}
+
+// announce makes the vertices above a grant wait for it.
+func (s *survey) announce(k ownKey, token Token) {
+	for path := range above(k.path) {
+		for _, v := range s.affordable(s.heldBelow[path]) {
+			l, _ := s.e.findLock(k.path)
+			if g, _ := l.holders.get(token); k.intent == v.grants.mode && !v.grants.excepts(g) {
+				v.waitFor(arc{end: s.held(grantsKey{lock: l, mode: g.mode, except: v.grants.except})})
+			}
+		}
+	}
+}
+
+// waitingOwners returns the owners that hold something and wait, and the vertexOwner of each.
+func (s *survey) waitingOwners() (owners []Outer, vertices map[Outer]*vertex) {
+	vertices = map[Outer]*vertex{}
+	for _, v := range s.requests {
+		s.step()
+		w := v.waiter
+		inner, lives := s.e.sessions.Get(w.session)
+		if !lives || !inner.carries(w.owner) || !s.e.fit(inner, w) {
+			continue
+		}
+		for _, o := range append(slices.Clip(inner.outers()), Outer{w.session, w.owner}) {
+			if outer, lives := s.e.sessions.Get(o.Session); !lives || outer.state == SessionExpired {
+				continue
+			}
+			if vertices[o] == nil {
+				vertices[o] = s.add(&vertex{kind: vertexOwner, since: v.since})
+				owners = append(owners, o)
+			}
+			vertices[o].waitFor(arc{end: v})
+		}
+	}
+	return owners, vertices
+}
+
+// owned yields the grants of owners.
+func (s *survey) owned(owners []Outer) iter.Seq2[ownKey, Token] {
+	return func(yield func(ownKey, Token) bool) {
+		for _, o := range owners {
+			record, _ := s.e.sessions.Get(o.Session)
+			for k, token := range record.own.owned.From(ownKey{owner: o.Owner}) {
+				s.step()
+				if k.owner != o.Owner {
+					break
+				}
+				if !yield(k, token) {
+					return
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,206 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+)
+
+// branch is a lock in a tree of waits.
+type branch struct {
+	branchKey
+	burden
+	// held has the vertices of the lock that hold up the requests.
+	held     []*vertex
+	requests []*twig
+	// walk is the number of the first walk towards the root that came here.
+	walk int
+}
+
+type branchKey struct {
+	// lock is nil if the principal may not read it.
+	lock *lock
+	// parent is the request for which the holder waits, or nil.
+	parent *vertex
+}
+
+// twig is a request in a tree of waits.
+type twig struct {
+	*waiter
+	burden
+	branch *branch
+	// behind is the request ahead through which the branch holds up this one, or 0.
+	behind WaiterID
+	holds  []*branch
+}
+
+// burden sums up a part of a tree.
+type burden struct {
+	// waiters counts the requests without the pollers, and oldest is when the first of them was queued.
+	waiters uint32
+	oldest  LogTime
+	// waited is the sum of all waiting times, in seconds.
+	waited float64
+	// selected is set if a lock at or below the query's prefix is held or wanted.
+	selected bool
+	// deadlock is set if the top of the part lies on a cycle.
+	deadlock bool
+}
+
+func (b *burden) include(part burden) {
+	if part.waiters > 0 && (b.waiters == 0 || part.oldest < b.oldest) {
+		b.oldest = part.oldest
+	}
+	b.waiters += part.waiters
+	b.waited += part.waited
+	b.selected = b.selected || part.selected
+}
+
+// deadlocksFirst compares two parts of trees.
+func deadlocksFirst(a, b *burden) int {
+	switch {
+	case a.deadlock == b.deadlock:
+		return 0
+	case a.deadlock:
+		return -1
+	default:
+		return 1
+	}
+}
+
+func (b *branch) compare(c *branch) int {
+	return cmp.Or(deadlocksFirst(&b.burden, &c.burden), cmp.Compare(c.waited, b.waited), cmp.Compare(c.waiters, b.waiters))
+}
+
+func (t *twig) compare(u *twig) int {
+	return cmp.Or(deadlocksFirst(&t.burden, &u.burden), cmp.Compare(u.waiters, t.waiters), cmp.Compare(t.id, u.id))
+}
+
+// forest arranges the requests of a resolved survey in trees.
+type forest struct {
+	*survey
+	query    *WaitQuery
+	branches []*branch
+	byKey    map[branchKey]*branch
+	byHeld   map[*vertex]*branch
+}
+
+// roots returns the trees that the query selects, the worst first.
+func (f *forest) roots() (roots []*branch) {
+	for _, v := range f.requests {
+		f.place(v)
+	}
+	for i, b := range f.branches {
+		if b.parent == nil {
+			roots = append(roots, b)
+			continue
+		}
+		b.parent.twig.holds = append(b.parent.twig.holds, b)
+		if root := b.findCycle(i + 1); root != nil {
+			roots = append(roots, root)
+		}
+	}
+	for _, root := range roots {
+		f.weigh(root)
+	}
+	roots = slices.DeleteFunc(roots, func(b *branch) bool { return !b.selected })
+	slices.SortStableFunc(roots, (*branch).compare)
+	return roots
+}
+
+// place adds a request to the branch to which its chosen arcs lead, together with the requests ahead that are on the way.
+func (f *forest) place(v *vertex) {
+	var passed []*twig
+	for ; v.kind != vertexHeld; v = v.next.end {
+		f.step()
+		if v.kind != vertexRequest {
+			continue
+		}
+		if len(passed) > 0 {
+			passed[len(passed)-1].behind = v.waiter.id
+		}
+		if v.twig != nil {
+			break
+		}
+		v.twig = &twig{waiter: v.waiter}
+		passed = append(passed, v.twig)
+	}
+	b := f.branchOf(v)
+	for _, t := range passed {
+		t.branch = b
+	}
+	b.requests = append(b.requests, passed...)
+}
+
+// branchOf returns the branch of a vertexHeld, or of a request that is placed.
+func (f *forest) branchOf(v *vertex) *branch {
+	if v.twig != nil {
+		return v.twig.branch
+	}
+	if known := f.byHeld[v]; known != nil {
+		return known
+	}
+	key := branchKey{lock: v.grants.lock}
+	if owner := v.next.end; owner != nil {
+		key.parent = owner.next.end
+	}
+	b := f.byKey[key]
+	if b == nil {
+		b = &branch{branchKey: key}
+		f.byKey[key] = b
+		f.branches = append(f.branches, b)
+	}
+	b.held = append(b.held, v)
+	f.byHeld[v] = b
+	return b
+}
+
+// findCycle walks towards the root. If it is the first walk to come round a cycle, it marks that and returns one of its branches.
+func (b *branch) findCycle(walk int) *branch {
+	at := b
+	for at.parent != nil && at.walk == 0 {
+		at.walk = walk
+		at = at.parent.twig.branch
+	}
+	if at.walk != walk {
+		return nil
+	}
+	for !at.deadlock {
+		at.deadlock, at.parent.twig.deadlock = true, true
+		at = at.parent.twig.branch
+	}
+	return at
+}
+
+// weigh computes the burdens in a tree. It does not recurse, because a tree can be as deep as there are waiters.
+func (f *forest) weigh(root *branch) {
+	downward := []*branch{root}
+	for i := 0; i < len(downward); i++ {
+		for _, t := range downward[i].requests {
+			for _, b := range t.holds {
+				if b != root {
+					downward = append(downward, b)
+				}
+			}
+		}
+	}
+	for _, b := range slices.Backward(downward) {
+		b.selected = b.lock != nil && within(b.lock.path, f.query.Prefix)
+		for _, t := range b.requests {
+			f.step()
+			t.include(f.burdenOf(t.waiter))
+			b.include(t.burden)
+		}
+		if b != root {
+			b.parent.twig.include(b.burden)
+		}
+	}
+}
+
+func (f *forest) burdenOf(w *waiter) burden {
+	b := burden{oldest: w.sinceTime, waited: max(f.query.Now.Sub(w.sinceTime).Seconds(), 0)}
+	b.selected = slices.ContainsFunc(w.requested, func(r LockRequest) bool { return within(r.Path, f.query.Prefix) && f.view.Reads(r.Path) })
+	if w.id != 0 {
+		b.waiters = 1
+	}
+	return b
+}

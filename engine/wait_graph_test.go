@@ -1,0 +1,266 @@
+package engine
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"lockstep/engine/mode"
+	"lockstep/engine/rights"
+)
+
+func waitGraphOf(v *FilteredView, prefix string, pollers ...Poller) WaitGraph {
+	return v.WaitGraph(WaitQuery{Prefix: prefix, Limit: 500, Now: v.Time() + 1, Pollers: pollers, Step: func() {}})
+}
+
+func wholeView(e *Engine) *FilteredView { return &FilteredView{view: e.View()} }
+
+// eachLock visits the locks of trees, each with the request above it.
+func eachLock(trees []BlockingLock, parent *Waiter, visit func(l *BlockingLock, parent *Waiter)) {
+	for i := range trees {
+		visit(&trees[i], parent)
+		for _, r := range trees[i].Requests {
+			eachLock(r.Holds, &r.Waiter, visit)
+		}
+	}
+}
+
+// sketch prints trees as "path=holders[waiter(locks) waiter]", with the numbers of sessions.
+func sketch(trees []BlockingLock) string {
+	var locks []string
+	for _, l := range trees {
+		var holders, requests []string
+		for _, g := range l.Holders {
+			holders = append(holders, fmt.Sprint(g.Session))
+		}
+		if l.LockDelay != nil {
+			holders = append(holders, "delay")
+		}
+		for _, r := range l.Requests {
+			requests = append(requests, strings.TrimSuffix(fmt.Sprintf("%d(%s)", r.Waiter.Session, sketch(r.Holds)), "()"))
+		}
+		if l.Polled != "" {
+			requests = append(requests, "polls "+l.Polled)
+		}
+		if l.Deadlock {
+			l.Path += "!"
+		}
+		locks = append(locks, fmt.Sprintf("%s=%s%v", l.Path, strings.Join(holders, ","), requests))
+	}
+	return strings.Join(locks, " ")
+}
+
+// want lets the first owner of a session, counted from 1, take a lock or wait for it, a second after the last request.
+func (d *desk) want(session int, path string, m Mode, and ...LockRequest) {
+	d.now += LogTime(time.Second)
+	c := &Acquire{Request: d.header(session - 1), Owner: 1, Path: path, Mode: m, And: and, Wait: WaitForever}
+	if m == mode.Permit {
+		c.Permits, c.Of = 1, 2
+	}
+	d.do(c)
+}
+
+func TestWaitGraph(t *testing.T) {
+	for name, c := range map[string]struct {
+		play func(d *desk)
+		want string
+	}{
+		"a nested session waits": {func(d *desk) {
+			d.do(&OpenSession{SecretHash: [32]byte{9}, TTL: DefaultTTL, Grace: DefaultTTL / 2, Principal: "bench", Outers: []Outer{{2, 1}}})
+			d.sequence = append(d.sequence, 0)
+			d.want(1, "/db", Exclusive)
+			d.want(2, "/deploy", Exclusive)
+			d.want(3, "/deploy", Exclusive)
+			d.want(4, "/db", Exclusive)
+			d.want(6, "/db", Exclusive)
+		}, "/db=1[6(/deploy=2[3]) 4]"},
+		"the oldest holder below, and a request that is only behind another": {func(d *desk) {
+			d.want(1, "/a/z", Exclusive)
+			d.want(2, "/a/b", Exclusive)
+			d.want(3, "/a", Exclusive)
+			d.want(4, "/a/free", Exclusive)
+		}, "/a/z=1[3 4]"},
+		"several locks": {func(d *desk) {
+			d.want(1, "/y", Exclusive)
+			d.want(2, "/x", Exclusive)
+			d.want(3, "/x", Exclusive, LockRequest{Path: "/y", Mode: Exclusive})
+		}, "/y=1[3]"},
+		"a conversion does not wait for its own grant": {func(d *desk) {
+			d.want(1, "/a", Shared)
+			d.want(2, "/a", Shared)
+			d.do(&Convert{Request: d.header(0), Owner: 1, Path: "/a", Token: d.e.SessionGrants(1)[0].Token, Mode: Exclusive, Wait: WaitForever})
+		}, "/a=2[1]"},
+		"a cycle through permits is no deadlock while another permit can come back": {func(d *desk) {
+			d.want(1, "/pool", mode.Permit)
+			d.want(2, "/pool", mode.Permit)
+			d.want(3, "/a", Exclusive)
+			d.want(1, "/a", Exclusive)
+			d.want(3, "/pool", mode.Permit)
+		}, "/pool=1,2[3(/a=3[1])]"},
+		"a lock delay and a grant without a session, by their waiting times": {func(d *desk) {
+			d.do(&Acquire{Request: d.header(0), Owner: 1, Path: "/a/b", Mode: Shared, Hold: time.Second, Delay: time.Hour})
+			d.do(&Acquire{Request: d.header(1), Owner: 1, Path: "/p", Mode: Exclusive, Persistent: true})
+			d.do(&EndSession{Request: d.header(1)})
+			d.want(3, "/a", Exclusive)
+			d.want(4, "/p", Exclusive)
+			d.want(5, "/p", Exclusive)
+			d.now += LogTime(time.Minute)
+			d.want(1, "/other", Exclusive)
+		}, "/p=0[4 5] /a/b=delay[3]"},
+		"a deadlock comes first": {func(d *desk) {
+			d.want(4, "/old", Exclusive)
+			d.want(5, "/old", Exclusive)
+			d.want(1, "/a", Exclusive)
+			d.want(2, "/b", Exclusive)
+			d.want(3, "/a", Exclusive)
+			d.want(1, "/b", Exclusive)
+			d.want(2, "/a", Exclusive)
+		}, "/a!=1[2(/b!=2[1(/a!=1[])]) 3] /old=4[5]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newDesk(t, 5, SetRules{Scheme: Timeout, Hierarchy: On})
+			c.play(d)
+			require.Equal(t, c.want, sketch(waitGraphOf(wholeView(d.e), "/").Roots))
+		})
+	}
+}
+
+func TestPollersWeighAsWaitersWhileSomethingIsInTheirWay(t *testing.T) {
+	d := newDesk(t, 3, SetRules{Hierarchy: On})
+	d.want(1, "/unwanted", Exclusive)
+	d.want(1, "/a", Exclusive)
+	d.want(2, "/b", Exclusive)
+	d.want(3, "/b", Exclusive)
+	pollers := []Poller{{LockRequest{Path: "/a/key", Mode: Exclusive}, d.now - 5}, {LockRequest{Path: "/unused", Mode: Exclusive}, 1}}
+	g := waitGraphOf(wholeView(d.e), "/", pollers...)
+	require.Equal(t, "/a=1[polls /a/key] /b=2[3]", sketch(g.Roots))
+	require.EqualValues(t, 1, g.TotalWaiters)
+	require.Equal(t, "/a=1[polls /a/key]", sketch(waitGraphOf(wholeView(d.e), "/a/key", pollers...).Roots))
+	wait, grant := d.e.View().OldestBlocked(pollers)
+	require.Equal(t, Oldest{"/a/key", d.now - 5}, wait)
+	require.Equal(t, Oldest{"/a", d.now - LogTime(2*time.Second)}, grant)
+}
+
+func TestWaitGraphIsBoundedAndCountsTheRest(t *testing.T) {
+	d := newDesk(t, 3, SetRules{Scheme: Timeout})
+	d.chain(0, "/deep", 1001)
+	for i := range 4000 {
+		d.acquire(1, OwnerID(i+1), fmt.Sprint("/wide/", i%300), WaitForever)
+	}
+	steps := 0
+	query := WaitQuery{Limit: 250, Step: func() { steps++ }}
+	g := wholeView(d.e).WaitGraph(query)
+	require.Equal(t, []uint32{301, 4700, 1000}, []uint32{g.TotalRoots, g.TotalWaiters, g.Roots[0].Waiters})
+	require.Len(t, g.Roots, 250)
+	require.Equal(t, maxTreeDepth, strings.Count(sketch(g.Roots), "/deep"))
+	listed := 0
+	eachLock(g.Roots[1:], nil, func(l *BlockingLock, _ *Waiter) {
+		listed += len(l.Requests)
+		require.EqualValues(t, l.Waiters, len(l.Requests)+int(l.MoreRequests))
+	})
+	require.LessOrEqual(t, listed, maxTreeRecords)
+	require.Less(t, steps, 20*4700)
+
+	before := steps
+	for i := range 1000 {
+		d.acquire(2, 1, fmt.Sprint("/wide/idle/", i), NoWait)
+	}
+	wholeView(d.e).WaitGraph(query)
+	require.Equal(t, 2*before, steps, "locks that nobody wants cost nothing")
+}
+
+// The trees of deadlocks have exactly the requests that still wait when everybody else has finished.
+func TestProp_WaitGraphShowsTheDeadlocksThatStand(t *testing.T) {
+	deadlocked := 0
+	for seed := range uint64(150) {
+		rng := rand.New(rand.NewPCG(seed, 54))
+		c := newRandomOwners(t, rng, Timeout)
+		for range 30 {
+			c.apply(c.draw(rng))
+			view := wholeView(c.e)
+			g := waitGraphOf(view, "/")
+			requireTrueTrees(t, view, g)
+			var shown []WaiterID
+			eachLock(slices.DeleteFunc(g.Roots, func(l BlockingLock) bool { return !l.Deadlock }), nil, func(l *BlockingLock, _ *Waiter) {
+				for _, r := range l.Requests {
+					shown = append(shown, r.Waiter.ID)
+				}
+			})
+			require.ElementsMatch(t, c.twin(view.view).left(), shown, "seed %d", seed)
+			deadlocked += len(shown)
+		}
+	}
+	require.Greater(t, deadlocked, 1000)
+}
+
+func TestProp_WaitGraphHasEachVisibleWaiterAndNothingHidden(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		limits := smallLimits()
+		limits.Locks, limits.RequestsPerLock, limits.HoldingsPerSession = 8, 9, 9
+		w := newWorld(limits)
+		for range 40 {
+			w.log(t, 2, 3)
+			view := wholeView(w.known)
+			requireTrueTrees(t, view, waitGraphOf(view, "/"))
+			for _, path := range propPaths {
+				list := rights.List{Rules: []rights.Rule{{Principal: "*", Path: path, Verbs: rights.Read}}}
+				view.of = list.Of("reader")
+				requireTrueTrees(t, view, waitGraphOf(view, "/"))
+			}
+		}
+	})
+}
+
+// requireTrueTrees compares a graph with the listing of waiters, and with the explanation of each.
+func requireTrueTrees(t require.TestingT, view *FilteredView, g WaitGraph) {
+	unseen := map[WaiterID]bool{}
+	for w := range view.Waiters("/", "", 0) {
+		unseen[w.ID] = true
+	}
+	require.Len(t, unseen, int(g.TotalWaiters))
+	cut := false
+	eachLock(g.Roots, nil, func(l *BlockingLock, parent *Waiter) {
+		cut = cut || l.MoreRequests > 0
+		require.True(t, view.Reads(l.Path) || l.Path == "" && len(l.Holders)+int(l.MoreHolders) == 0 && l.LockDelay == nil, "%+v", l)
+		if parent != nil {
+			s, _ := view.view.sessions.Get(parent.Session)
+			require.Contains(t, append(slices.Clip(s.outers()), Outer{s.id, parent.Owner}), Outer{l.Holders[0].Session, l.Holders[0].Owner})
+		}
+		for _, r := range l.Requests {
+			require.True(t, unseen[r.Waiter.ID], "waiter %d is hidden, or listed twice", r.Waiter.ID)
+			delete(unseen, r.Waiter.ID)
+			all := view.Explain(r.Waiter.Path, 100)
+			x := all[slices.IndexFunc(all, func(x Explained) bool { return x.Waiter.ID == r.Waiter.ID })]
+			require.Equal(t, x.Waiter, r.Waiter)
+			agrees := slices.ContainsFunc(x.By, func(o InTheWay) bool {
+				return r.Behind != 0 && o.Ahead != nil || r.Behind == 0 && o.Ahead == nil && o.Path == l.Path
+			})
+			require.True(t, agrees || x.More || l.Path == "" && x.Hidden || len(x.By) == 0 && !x.Hidden && len(l.Holders) == 0,
+				"%+v is below %s, but explained as %+v", r, l.Path, x)
+		}
+	})
+	require.True(t, cut || len(unseen) == 0, "missing: %v", unseen)
+}
+
+func BenchmarkWaitGraph(b *testing.B) {
+	const locks = 100_000
+	for _, c := range []struct{ waiters, queues int }{{1, 1}, {1000, 100}, {100_000, 1}, {100_000, 100_000}} {
+		b.Run(fmt.Sprintf("%d waiters in %d queues", c.waiters, c.queues), func(b *testing.B) {
+			d := newDesk(b, 100, SetRules{Scheme: Timeout, Hierarchy: Off})
+			for i := range locks {
+				d.acquire(i%50, 1, fmt.Sprint("/a/", i), NoWait)
+			}
+			for i := range c.waiters {
+				d.acquire(50+i%50, OwnerID(i+1), fmt.Sprint("/a/", i%c.queues), WaitForever)
+			}
+			view := wholeView(d.e)
+			computed(b, func() { waitGraphOf(view, "/") })
+		})
+	}
+}

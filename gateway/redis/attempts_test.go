@@ -1,0 +1,42 @@
+package redis
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestOnlyAttemptsToAcquireCountAsRefused(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow("", "")
+		for i, c := range []struct {
+			principal, commands string
+			refused             uint64
+		}{
+			{"b", "SET $ w NX PX 9000", 2},
+			{"b", "SETNX $ w", 2},
+			{"b", "SET other w;SET $ w NX", 2},
+			{"b", `EVAL "return redis.call('set', KEYS[1], 'w', 'nx')" 1 $`, 2},
+			{"b", `EVAL "if redis.call('exists', '$') == 1 then return redis.call('pttl', '$') end redis.call('set', '$', 'w')" 0`, 2},
+			{"b", "GET $;EXISTS $;PTTL $", 0},
+			{"b", "DELIFEQ $ w", 0},
+			{"a", "SET $ w", 0},
+			{"reader", "SET $ w NX", 0},
+		} {
+			name := fmt.Sprint("k", i)
+			holder, rival := b.dial("a", b.Names()[0]), b.dial(c.principal, b.Names()[1])
+			require.Contains(t, holder.do("SET "+name+" v NX PX 60000"), "OK")
+			for range 2 { // the second time, the node knows that the key exists
+				rival.pipeline(strings.Split(strings.ReplaceAll(c.commands, "$", name), ";")...)
+			}
+			holder.oneByOne("DEL "+name, "SET "+name+" v NX")
+			got := b.request(`explain {path: %q}`, Path(0, name)).GetExplanation().GetLock().GetAttempts()
+			assert.Equal(t, c.refused, got.GetRefused(), c.commands)
+			assert.Equal(t, min(c.refused, 1), got.GetGranted(), c.commands)
+			assert.Zero(t, got.GetRefusedSinceNs(), c.commands)
+		}
+	})
+}

@@ -1,0 +1,211 @@
+package attempts
+
+import (
+	"container/list"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"lockstep/engine"
+	"lockstep/nodes/share"
+)
+
+const (
+	// window is how long a path stays in the table after its last refusal. The counts cover one to two windows.
+	window = 2 * time.Minute
+	// patience is how long callers count as still trying after a refusal, beyond twice the longest recent pause between two refusals.
+	patience = 10 * time.Second
+	// maxPaths is how many paths one principal can add to the table. All together can add twice as many.
+	maxPaths = 4096
+)
+
+// Counts describes the recent attempts for one lock.
+type Counts struct {
+	Granted, Refused uint64
+	// RefusedSince is the log time since which every attempt was refused. It is 0 after a grant, and if nobody tries any more.
+	RefusedSince engine.LogTime
+}
+
+// Table has the paths with recent refusals. The zero Table is empty. All methods may be called from any goroutine.
+type Table struct {
+	mu   sync.Mutex
+	rows map[string]*row
+	// added has the rows by the principal that was refused first. Each list is in the order of the last refusals.
+	added map[string]*list.List
+	// swept is when old rows were last deleted.
+	swept engine.LogTime
+}
+
+type row struct {
+	// poller has the last refused request. Its Since is 0 after a grant.
+	poller engine.Poller
+	// last is the time of the last refusal.
+	last engine.LogTime
+	// began is the start of the current window.
+	began             engine.LogTime
+	current, previous tally
+
+	principal string
+	element   *list.Element
+}
+
+// tally is what happened in one window. pause is the longest time between two refusals in a row.
+type tally struct {
+	granted, refused uint64
+	pause            time.Duration
+}
+
+// advance starts the window that contains now.
+func (r *row) advance(now engine.LogTime) {
+	if now.Sub(r.began) >= window { // a row that misses two windows has expired
+		r.previous, r.current = r.current, tally{}
+		r.began += engine.LogTime(window)
+	}
+}
+
+func (r *row) expired(now engine.LogTime) bool { return now.Sub(r.last) >= window }
+
+func (r *row) counts(now engine.LogTime) Counts {
+	r.advance(now)
+	c := Counts{Granted: r.current.granted + r.previous.granted, Refused: r.current.refused + r.previous.refused}
+	if now.Sub(r.last) <= patience+2*max(r.current.pause, r.previous.pause) {
+		c.RefusedSince = r.poller.Since
+	}
+	return c
+}
+
+// Refuse counts a refusal. A principal that has used up its share of the table loses its own least recent path.
+func (t *Table) Refuse(principal string, want engine.LockRequest, now engine.LogTime) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r := t.find(want.Path, now)
+	if r == nil {
+		r = t.add(principal, want.Path, now)
+	}
+	if r == nil {
+		return
+	}
+	r.advance(now)
+	r.current.refused++
+	if r.poller.Since == 0 {
+		r.poller.Since = max(now, 1)
+	} else {
+		r.current.pause = max(r.current.pause, now.Sub(r.last))
+	}
+	want.Path = r.poller.Path
+	r.poller.LockRequest = want
+	r.last = max(r.last, now)
+	t.added[r.principal].MoveToBack(r.element)
+}
+
+// Follow counts the grants among the events of an entry. A new leadership empties the table.
+func (t *Table) Follow(events []engine.Event) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i := 0; i < len(events) && len(t.rows) > 0; i++ {
+		ev := &events[i]
+		t.sweep(ev.Time)
+		if ev.Kind == engine.EventLeadershipBegan {
+			t.rows, t.added = nil, nil
+		}
+		if ev.Kind != engine.EventGranted && ev.Kind != engine.EventConverted {
+			continue
+		}
+		if r := t.find(ev.Path, ev.Time); r != nil {
+			r.advance(ev.Time)
+			r.current.granted++
+			r.poller.Since = 0
+		}
+	}
+}
+
+// Of returns the counts of a path. They are zero if it had no recent refusal.
+func (t *Table) Of(path string, now engine.LogTime) Counts {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if r := t.find(path, now); r != nil {
+		return r.counts(now)
+	}
+	return Counts{}
+}
+
+// All returns the counts of all paths with recent refusals.
+func (t *Table) All(now engine.LogTime) map[string]Counts {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := make(map[string]Counts, len(t.rows))
+	for path, r := range t.rows {
+		if !r.expired(now) {
+			all[path] = r.counts(now)
+		}
+	}
+	return all
+}
+
+// Pollers returns the requests that callers still repeat without success, by path.
+func (t *Table) Pollers(now engine.LogTime) (all []engine.Poller) {
+	t.mu.Lock()
+	for _, r := range t.rows {
+		if !r.expired(now) && r.counts(now).RefusedSince != 0 {
+			all = append(all, r.poller)
+		}
+	}
+	t.mu.Unlock() // the log must not wait for the sorting
+	slices.SortFunc(all, func(a, b engine.Poller) int { return strings.Compare(a.Path, b.Path) })
+	return all
+}
+
+func (t *Table) find(path string, now engine.LogTime) *row {
+	r := t.rows[path]
+	if r != nil && r.expired(now) {
+		t.remove(r)
+		return nil
+	}
+	return r
+}
+
+// add returns a new row, or nil if there is no room.
+func (t *Table) add(principal, path string, now engine.LogTime) *row {
+	if t.rows == nil {
+		t.rows, t.added = map[string]*row{}, map[string]*list.List{}
+	}
+	t.sweep(now)
+	own := t.added[principal]
+	if own == nil {
+		own = list.New()
+	}
+	if !share.Fits(int64(own.Len()), 1, int64(len(t.rows)), maxPaths) {
+		if own.Len() == 0 {
+			return nil
+		}
+		t.remove(own.Front().Value.(*row))
+	}
+	r := &row{began: now, last: now, principal: strings.Clone(principal)}
+	r.poller.Path = strings.Clone(path) // the original may be a part of a large entry
+	r.element = own.PushBack(r)
+	t.rows[r.poller.Path], t.added[r.principal] = r, own
+	return r
+}
+
+func (t *Table) remove(r *row) {
+	delete(t.rows, r.poller.Path)
+	own := t.added[r.principal]
+	own.Remove(r.element)
+	if own.Len() == 0 {
+		delete(t.added, r.principal)
+	}
+}
+
+// sweep deletes the expired rows now and then.
+func (t *Table) sweep(now engine.LogTime) {
+	if now.Sub(t.swept) < patience {
+		return
+	}
+	t.swept = now
+	for _, own := range t.added {
+		for own.Len() > 0 && own.Front().Value.(*row).expired(now) {
+			t.remove(own.Front().Value.(*row))
+		}
+	}
+}

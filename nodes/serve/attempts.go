@@ -1,0 +1,81 @@
+package serve
+
+import (
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/engine/rights"
+	"lockstep/nodes/group/replica"
+)
+
+// attemptsAt returns the recent attempts for a lock that the principal may read, or nil.
+func (q *request) attemptsAt(path string) *lockstepv1.Attempts {
+	if q.leadership == nil {
+		return nil
+	}
+	c := q.server.attempts.Of(path, q.view.now)
+	if c.Refused == 0 {
+		return nil
+	}
+	return &lockstepv1.Attempts{Granted: c.Granted, Refused: c.Refused, RefusedSinceNs: uint64(c.RefusedSince)}
+}
+
+// countAttempts counts the grants of an entry, and the requests of sessions and leases that it has refused instead of queueing them.
+func (s *Server) countAttempts(e *engine.Engine, a *replica.Applied) {
+	s.attempts.Follow(a.Outcome.Events)
+	for i, result := range a.Outcome.Results {
+		r, refused := result.(*engine.Refused)
+		if !refused || r.Reason != engine.ReasonHeld || s.tracker.Current() == nil {
+			continue
+		}
+		switch c := a.Entry.Commands[i].(type) {
+		case *engine.Acquire:
+			session, _ := e.Session(c.Session)
+			first := engine.LockRequest{Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of}
+			s.countRefusal(session.Principal, contested(first, c.And, r.Holder), e.Time())
+		case *engine.AcquireLease:
+			first := engine.LockRequest{Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of}
+			s.countRefusal(c.Principal, contested(first, c.And, r.Holder), e.Time())
+		}
+	}
+}
+
+// contested returns the lock of a request that holder is in the way of. Without a holder, it returns the first.
+func contested(first engine.LockRequest, others []engine.LockRequest, holder *engine.Grant) engine.LockRequest {
+	if holder == nil || holder.Path == first.Path {
+		return first
+	}
+	for _, want := range others {
+		if rights.Covers(want.Path, holder.Path) || rights.Covers(holder.Path, want.Path) {
+			return want
+		}
+	}
+	return first
+}
+
+// attemptedKeys returns a bit for each key of a request that its caller tries to take.
+func attemptedKeys(m *lockstepv1.ChangeKeys) (bits uint64) {
+	for i, k := range m.GetKeys() {
+		if k.GetAttempt() {
+			bits |= 1 << i // a valid request has at most 64 keys
+		}
+	}
+	return bits
+}
+
+// countAttempts counts the keys that the caller has failed to take. Most such requests never reach the log.
+func (c *keyChange) countAttempts(answer *engine.Keys) {
+	for i := range answer.Keys {
+		state, change := &answer.Keys[i], &c.keys.Keys[i]
+		got := answer.Changed && change.Action != 0
+		if c.attempted&(1<<i) == 0 || got || state.Token == 0 && !state.Blocked {
+			continue
+		}
+		if c.conn.lookUp(c.server).of.May(rights.Acquire, change.Path) { // a mere reader must not raise alerts
+			c.server.countRefusal(c.Principal(), engine.LockRequest{Path: change.Path, Mode: engine.Exclusive}, answer.Time)
+		}
+	}
+}
+
+func (s *Server) countRefusal(principal string, want engine.LockRequest, now engine.LogTime) {
+	s.attempts.Refuse(principal, want, now)
+}

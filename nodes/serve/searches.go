@@ -1,0 +1,149 @@
+package serve
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/nodes/selection"
+	"lockstep/nodes/wire"
+)
+
+const (
+	// maxSkip bounds the matches that a search leaves out, and therefore its memory.
+	maxSkip = 10_000
+	// maxFoundHolders is how many holders of one lock a search lists.
+	maxFoundHolders = 100
+	// searchPageBytes replaces pageBytes in a search, because each of its pages costs a pass over all candidates.
+	searchPageBytes = 1 << 20
+)
+
+// searchFields is what the searches for locks and for sessions have in common.
+type searchFields interface {
+	GetClient() string
+	GetHost() string
+	GetSkip() uint32
+}
+
+// checkSearch accepts a nil search. continues says whether the request has a cursor.
+func checkSearch(m searchFields, order protoreflect.Enum, continues bool) string {
+	switch {
+	case order.Descriptor().Values().ByNumber(order.Number()) == nil:
+		return "the order is unknown to this node: is the client newer than the node?"
+	case order.Number() != 0 && continues:
+		return "`after` works only in the default order: use `skip`"
+	case m.GetSkip() > maxSkip:
+		return fmt.Sprintf("a search can skip at most %d matches: narrow it, or use the default order with `after`", maxSkip)
+	}
+	return cmp.Or(
+		checkText("client to search for", m.GetClient(), engine.MaxPathBytes), checkText("host to search for", m.GetHost(), engine.MaxPathBytes),
+	)
+}
+
+// leaderKnowledge is what only the leader knows about sessions. Addresses and request rates are visible only to the session's own
+// principal and to operators.
+type leaderKnowledge struct {
+	q        *request
+	operator bool
+	now      time.Time
+}
+
+var _ selection.Leader = leaderKnowledge{}
+
+// Heard implements selection.Leader.
+func (k leaderKnowledge) Heard(id engine.SessionID) time.Duration {
+	if k.q.leadership == nil {
+		return 0
+	}
+	return k.q.leadership.Heard(id)
+}
+
+// Connection implements selection.Leader.
+func (k leaderKnowledge) Connection(id engine.SessionID, principal string) (address string, rate float64) {
+	if k.q.leadership == nil || !k.operator && principal != k.q.Principal() {
+		return "", 0
+	}
+	if c := k.q.server.pushes.conn(id); c != nil {
+		return c.client.Address, c.requestsFor(id, k.now)
+	}
+	return "", 0
+}
+
+func (q *request) searcher() *selection.Searcher {
+	known := leaderKnowledge{q: q}
+	if q.leadership != nil {
+		known.operator, known.now = q.operator(), q.server.clocks.Mono.Now()
+	}
+	return &selection.Searcher{View: q.view.FilteredView, Now: q.view.now, Leader: known, Step: q.turn.step}
+}
+
+func searchLocks(q *request) {
+	m, s := q.frame.GetListLocks(), q.searcher()
+	if q.leadership != nil {
+		s.Attempts = q.server.attempts.All(q.view.now)
+	}
+	page := newPage(m.GetLimit())
+	page.bytes = searchPageBytes
+	found := s.Locks(q.path, m.GetAfter(), m.GetSearch(), page.items)
+	out := &lockstepv1.LockList{Info: q.view.info, Total: uint64(found.Total), More: found.More}
+	var mentioned []engine.SessionID
+	for _, ref := range found.Items {
+		info, more := ref.Info(maxFoundHolders)
+		lock := wire.Lock(&info, q.view.now, q.view.IsLease)
+		lock.MoreHolders = uint32(more)
+		q.addDemand(lock)
+		if !page.reserve(2*len(info.Holders), proto.Size(lock)) { // a session with its label is about two records
+			out.More = true
+			break
+		}
+		out.Locks = append(out.Locks, lock)
+		mentioned = append(mentioned, engine.SessionID(lock.GetWaitingSession()))
+		for i := range info.Holders {
+			mentioned = append(mentioned, info.Holders[i].Session)
+		}
+	}
+	out.Sessions = q.describeMentioned(mentioned)
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: out}})
+}
+
+// addDemand adds the oldest waiter and the recent attempts to a lock that the principal may read.
+func (q *request) addDemand(lock *lockstepv1.Lock) {
+	if ref, found := q.view.Ref(lock.GetPath()); found {
+		session, since := ref.OldestWaiter()
+		lock.WaitingSession, lock.WaitingSinceNs = uint64(session), uint64(since)
+	}
+	lock.Attempts = q.attemptsAt(lock.GetPath())
+}
+
+// describeMentioned returns each of the sessions that the principal may see once, by number. It reorders ids.
+func (q *request) describeMentioned(ids []engine.SessionID) (all []*lockstepv1.SessionInfo) {
+	slices.Sort(ids)
+	sessions, describe := q.view.SessionsAt(slices.Compact(ids)), q.describe()
+	for i := range sessions {
+		all = append(all, describe(&sessions[i]))
+	}
+	return all
+}
+
+func searchSessions(q *request) {
+	m := q.frame.GetListSessions()
+	page := newPage(m.GetLimit())
+	page.bytes = searchPageBytes
+	found := q.searcher().Sessions(q.view.sessions(m.GetOnly(), 0), m, page.items)
+	out := &lockstepv1.SessionList{Info: q.view.info, Total: uint64(found.Total), More: found.More}
+	sessions, describe := q.view.SessionsAt(found.Items), q.describe()
+	for i := range sessions {
+		if !page.reserve(1, len(sessions[i].Principal)+len(sessions[i].Label)) {
+			out.More = true
+			break
+		}
+		out.Sessions = append(out.Sessions, describe(&sessions[i]))
+	}
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionList{SessionList: out}})
+}

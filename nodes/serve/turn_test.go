@@ -1,0 +1,38 @@
+package serve
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/share"
+)
+
+func TestLongWorkLetsOthersInAndIsChargedInFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clock, slots := clockwork.NewFakeClock(), share.NewFairSemaphore(1)
+		account := share.New(share.DefaultLimits(), func(string) bool { return false }).Enter("busy")
+		slots.Acquire("busy")
+		work := turn{slots: slots, clock: clock, principal: "busy", account: account, began: clock.Now()}
+		var served atomic.Bool
+		go func() {
+			slots.Acquire("other")
+			served.Store(true)
+			slots.Release()
+		}()
+		synctest.Wait()
+		for range time.Second / maxTurn {
+			clock.Advance(maxTurn)
+			for range stepsPerLook {
+				work.step()
+			}
+			require.True(t, served.Load())
+		}
+		work.end()
+		require.InDelta(t, 15, account.WorkDebt(clock.Now()).Seconds(), 0.1, "20 s for each second, less the burst and the time that has passed")
+	})
+}

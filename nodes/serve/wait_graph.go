@@ -1,0 +1,79 @@
+package serve
+
+import (
+	"cmp"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/nodes/wire"
+)
+
+// defaultTrees is how many trees a wait graph has by default, and maxTrees the maximum.
+const defaultTrees, maxTrees = 50, 500
+
+func getWaitGraph(q *request) {
+	limit := min(cmp.Or(q.frame.GetGetWaitGraph().GetLimit(), defaultTrees), maxTrees)
+	query := engine.WaitQuery{Prefix: q.path, Limit: int(limit), Now: q.view.now, Step: q.turn.step}
+	if q.leadership != nil {
+		query.Pollers = q.server.attempts.Pollers(q.view.now)
+	}
+	graph := q.view.WaitGraph(query)
+	out := wire.WaitGraph(&graph)
+	out.Info = q.view.info
+	out.Sessions = q.describeMentioned(q.completeTrees(out.GetRoots(), graph.Roots, nil))
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_WaitGraph{WaitGraph: out}})
+}
+
+// completeTrees adds the attempts and marks the leases in the translation of trees. It appends their sessions to mentioned.
+func (q *request) completeTrees(
+	out []*lockstepv1.BlockingLock, trees []engine.BlockingLock, mentioned []engine.SessionID,
+) []engine.SessionID {
+	for i := range trees {
+		l := &trees[i]
+		out[i].Attempts = q.attemptsAt(cmp.Or(l.Polled, l.Path))
+		for k := range l.Holders {
+			out[i].Holders[k].Lease = q.view.IsLease(l.Holders[k].Session)
+			mentioned = append(mentioned, l.Holders[k].Session)
+		}
+		for k := range l.Requests {
+			mentioned = append(mentioned, l.Requests[k].Waiter.Session)
+			mentioned = q.completeTrees(out[i].GetRequests()[k].GetHolds(), l.Requests[k].Holds, mentioned)
+		}
+	}
+	return mentioned
+}
+
+// Blocked says for how long locks have been blocked. Callers that poll count as waiters while they keep trying.
+type Blocked struct {
+	// Wait is the age of the oldest wait, and WaitPath the lock that it is for. They are zero if nobody waits.
+	Wait     time.Duration
+	WaitPath string
+	// Grant is the age of the oldest grant that is in the way of a waiter, and GrantPath its lock. They are zero without such a grant.
+	Grant     time.Duration
+	GrantPath string
+}
+
+// Blocked returns the zero value unless this node is the leader. It ignores rights. Its cost follows the waiters, and it does not
+// hold up the log.
+func (s *Server) Blocked() Blocked {
+	leadership := s.tracker.Current()
+	if leadership == nil {
+		return Blocked{}
+	}
+	now := leadership.Now()
+	pollers := s.attempts.Pollers(now)
+	var waiters uint64
+	s.replica.Read(func(e *engine.Engine) { waiters = e.Counts().Waiters })
+	if waiters == 0 && len(pollers) == 0 {
+		return Blocked{} // a view would make the engine copy records
+	}
+	age := func(o engine.Oldest) time.Duration {
+		if o.Path == "" {
+			return 0
+		}
+		return max(now.Sub(o.Since), 0)
+	}
+	wait, grant := s.replica.View().OldestBlocked(pollers)
+	return Blocked{Wait: age(wait), WaitPath: wait.Path, Grant: age(grant), GrantPath: grant.Path}
+}
