@@ -40,6 +40,9 @@ type files struct {
 	// opened is when the file began, as far as this process knows.
 	opened time.Time
 
+	// index belongs to the search that is running.
+	index unpackedIndex
+
 	position *os.File
 	noted    audit.Position
 
@@ -55,7 +58,7 @@ type files struct {
 
 // openFiles opens the files of a log. stop is closed when the log is being closed.
 func openFiles(cfg Config, stop chan struct{}) (*files, error) {
-	f := &files{cfg: cfg, begun: time.Now(), tidied: time.Now(), sleep: func(d time.Duration) error {
+	f := &files{cfg: cfg, index: unpackedIndex{}, begun: time.Now(), tidied: time.Now(), sleep: func(d time.Duration) error {
 		select {
 		case <-time.After(d):
 			return nil

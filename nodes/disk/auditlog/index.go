@@ -87,6 +87,8 @@ type block struct {
 	text     []byte
 	file     *os.File
 	at, size int64
+	// unindexed is set if an unpackedIndex should learn the block.
+	unindexed bool
 }
 
 func (b *block) mayHave(q *audit.Query) bool {
@@ -108,9 +110,11 @@ func (b *block) read(to *bytes.Buffer, limit int64) {
 // maxFileBytes bounds how much of a file is searched. It is several times what files have.
 const maxFileBytes = 64 << 20
 
-// blocksOf lists the blocks of a file. One that does not say what it has extends to the end of the file, such as a file that
-// is not packed, or is damaged.
-func blocksOf(file *os.File) (all []block) {
+// blocksOf lists the blocks of a file. In a packed file, a damaged block extends to the end.
+func (f *files) blocksOf(file *os.File) (all []block) {
+	if !strings.HasSuffix(file.Name(), packed) {
+		return f.index.blocksOf(file)
+	}
 	info, err := file.Stat()
 	if err != nil {
 		return nil
@@ -125,7 +129,7 @@ func blocksOf(file *os.File) (all []block) {
 			b.size = info.Size() - at
 			var begin bytes.Buffer
 			b.read(&begin, 2*audit.MaxLine)
-			b.extent = extent{First: audit.First(begin.Bytes()).Position, End: info.ModTime().Add(slack), Of: []audit.Action{""}}
+			b.extent = unknownExtent(begin.Bytes(), info.ModTime())
 		}
 		all = append(all, b)
 	}

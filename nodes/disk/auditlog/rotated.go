@@ -110,7 +110,7 @@ func (f *files) parts(q *audit.Query) (parts audit.Parts, done func(), err error
 			if s := summaryOf(file); i > 0 && s != nil && !s.mayHave(q) {
 				continue
 			}
-			for k, b := range slices.Backward(blocksOf(file)) {
+			for k, b := range slices.Backward(f.blocksOf(file)) {
 				limit := int64(maxFileBytes)
 				if !b.mayHave(q) {
 					if i+k > 0 {
@@ -120,6 +120,7 @@ func (f *files) parts(q *audit.Query) (parts audit.Parts, done func(), err error
 				}
 				text.Reset()
 				b.read(&text, limit)
+				f.index.learn(&b, text.Bytes())
 				if !yield(text.Bytes(), nil) {
 					return
 				}

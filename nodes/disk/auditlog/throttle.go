@@ -27,8 +27,11 @@ func (f *files) newThrottle() *throttle {
 	return t
 }
 
-// processed counts text, and pauses if the time slice is used up.
+// processed counts text, and pauses if the time slice is used up. A nil throttle never pauses.
 func (t *throttle) processed(text []byte) {
+	if t == nil {
+		return
+	}
 	t.bytes += len(text)
 	if t.bytes >= yieldBytes && t.err == nil {
 		t.bytes = 0
