@@ -134,6 +134,8 @@ func TestRestartedNodeDoesNotTrustThePasswordsOfItsSnapshot(t *testing.T) {
 			return codeOf(t, err)
 		}
 		assert.Equal(t, lockstepv1.Code_CODE_NO_LEADER, code(revoked))
+		_, err := c.Node(followers[0]).Authenticate(t.Context(), "", kept, annsAddress)
+		assert.ErrorContains(t, err, "with a client certificate, `lockstep status`")
 		c.Restart(leader)
 		c.Await("the other password works", func() bool { return code(kept) == 0 })
 		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, code(revoked))

@@ -23,6 +23,10 @@ const (
 	expiryCheckInterval = time.Minute
 
 	wrongPassword = "the password is wrong, revoked, or belongs to another user: ask an operator for one (`lockstep passwords issue`)"
+	// unchecked names no node, because its reader is not authenticated.
+	unchecked = "this node cannot check passwords and rights, because it cannot reach a leader: the cluster has no quorum, is electing " +
+		"a leader, or is cut off from this node; try again, or use another node; with a client certificate, `lockstep status` and " +
+		"`lockstep page` show which nodes are missing"
 )
 
 // Authenticate returns the peer that a password identifies. See nodes.Node.Authenticate for the contract.
@@ -88,11 +92,7 @@ func (s *Server) refreshACL(ctx context.Context) error {
 	}
 	s.prove()
 	if since, _ := s.fresh.last(); since.mono.Before(began) {
-		// The caller is not authenticated, so the problem names no node.
-		return &ProblemError{&lockstepv1.Problem{
-			Code: lockstepv1.Code_CODE_NO_LEADER, RetryAfterNs: int64(proofPause),
-			Detail: "this node cannot check passwords and rights, because it cannot reach a leader: try again, or use another node",
-		}}
+		return &ProblemError{&lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, RetryAfterNs: int64(proofPause), Detail: unchecked}}
 	}
 	return nil
 }
