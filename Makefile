@@ -107,6 +107,10 @@ native: ## compile the simulated world for this processor: several times as fast
 run: service ## start a cluster on loopback in DATA (./data), NODES=3; Ctrl-C stops it
 	@exec $(BIN)/lockstepd dev --data '$(DATA)' --nodes $(NODES)
 
+.PHONY: demo
+demo: service ## put a small demonstration load on the cluster of make run; Ctrl-C stops it
+	@exec $(BIN)/lockstep demo --data '$(DATA)'
+
 CLIENTS := $(BIN)/clients
 .PHONY: wheel
 wheel: ## pack the Python client into bin/clients (needs flit)

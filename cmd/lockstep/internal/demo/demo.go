@@ -1,0 +1,113 @@
+package demo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+// Root is the namespace of all locks.
+const Root = "/demo"
+
+// ttl is the TTL of all sessions.
+const ttl = 20 * time.Second
+
+// cleanupTimeout bounds each request that frees locks.
+const cleanupTimeout = 3 * time.Second
+
+// Demo is a demonstration load.
+type Demo struct {
+	Client *client.Client
+	// Connect opens another client, whose crash the demo plays.
+	Connect func(context.Context) (*client.Client, error)
+	// Notef reports what happens. Several goroutines may call it at once.
+	Notef func(format string, args ...any)
+
+	stop     context.CancelCauseFunc
+	scenes   sync.WaitGroup
+	reported sync.Once
+}
+
+// Run calls started, plays until ctx ends, and frees its locks. It rides out outages, and stops early only if another demo is
+// running or a right is missing. It returns why it has stopped.
+func (d *Demo) Run(ctx context.Context, started func()) error {
+	s, err := d.Client.NewSession(ctx, client.WithLabel(cli.Label("demo")), client.WithTTL(ttl))
+	if err != nil {
+		return err
+	}
+	defer d.end(s)
+	_, err = s.Lock(Root + "/running").TryAcquire(ctx)
+	if errors.Is(err, client.ErrHeld) {
+		return fmt.Errorf("another demo seems to be running: stop it, or see `lockstep explain %s/running`: %w", Root, err)
+	} else if err != nil {
+		return err
+	}
+	ctx, d.stop = context.WithCancelCause(ctx)
+	defer d.stop(nil)
+	started()
+	d.startRoutine(ctx)
+	d.repeat(ctx, 20*time.Second, d.blockedDeployments)
+	d.repeat(ctx, 45*time.Second, d.deadlock)
+	d.repeat(ctx, 10*time.Second, d.crash)
+	d.scenes.Wait()
+	return context.Cause(ctx)
+}
+
+// repeat plays a scene again and again, with pauses. A scene may fail, because users are invited to take locks and nodes away.
+func (d *Demo) repeat(ctx context.Context, pause time.Duration, scene func(context.Context) error) {
+	d.scenes.Go(func() {
+		for ctx.Err() == nil {
+			if err := scene(ctx); errors.Is(err, client.ErrNotPermitted) {
+				d.stop(err)
+			}
+			work(ctx, pause)
+		}
+	})
+}
+
+// as runs a function in a new session.
+func (d *Demo) as(ctx context.Context, label string, run func(*client.Session) error, opts ...client.SessionOption) error {
+	s, err := d.Client.NewSession(ctx, append(opts, client.WithLabel(label), client.WithTTL(ttl))...)
+	if err != nil {
+		return err
+	}
+	defer d.end(s)
+	return run(s)
+}
+
+func (d *Demo) end(s *client.Session) {
+	if err := cli.EndSessionWithin(s, cleanupTimeout); err != nil {
+		d.reported.Do(func() {
+			d.Notef("the cluster did not confirm the end of a session; its locks are freed within %v", ttl)
+		})
+	}
+}
+
+// work waits for about the given time. It returns false if ctx ends first.
+func work(ctx context.Context, about time.Duration) bool {
+	return cli.Sleep(ctx, about/2+rand.N(about))
+}
+
+// hold holds a lock for about the given time, or until it is asked to release it.
+func hold(ctx context.Context, l *client.Lock, about time.Duration) error {
+	return l.Do(ctx, func(ctx context.Context, _ *client.Grant) error {
+		work(ctx, about)
+		return nil
+	})
+}
+
+// label returns a label like that of a new `lockstep lock`.
+func label(user, host string, number int, program string) string {
+	return fmt.Sprintf("%s@%s-%d[%d] %s", user, host, number, 1000+rand.N(9000), program)
+}
+
+// jobLink links a grant to an imaginary job.
+func jobLink() client.LockOption {
+	return client.WithLink(fmt.Sprint("https://ci.example.com/shop/jobs/", 48000+rand.N(1000)))
+}
