@@ -186,8 +186,16 @@ race race-ci:
 	@$(GO) mod edit -replace github.com/hashicorp/raft=./$(RACE_RAFT) $(BIN)/race/go.mod
 	@$(GO_TEST) -short -race -cpu 1 -modfile $(BIN)/race/go.mod -timeout 15m $(CHOSEN) $(RACED) | $(REPORT)
 
+# Debian 12 has no OpenTelemetry SDK for Python. Without micromamba, the test of its traces looks for one in python3.
+OTEL_PYTHON := $(TOOLS)/opentelemetry/1.40.0/bin/python3
+$(OTEL_PYTHON):
+	@prefix='$(abspath $(@D)/..)'; version=$${prefix##*/}; rm -rf "$$prefix"; ! command -v micromamba > /dev/null || \
+	  micromamba create --quiet --yes --prefix "$$prefix" --override-channels -c conda-forge \
+	    "opentelemetry-sdk==$$version" "opentelemetry-exporter-otlp-proto-http==$$version"
+e2e: export LOCKSTEP_E2E_OTEL_PYTHON := $(abspath $(OTEL_PYTHON))
+
 .PHONY: e2e
-e2e: service ## real processes, real disks, QUIC: kills, stops, cuts (RUN=regexp chooses)
+e2e: service $(OTEL_PYTHON) ## real processes, real disks, QUIC: kills, stops, cuts (RUN=regexp chooses)
 	@$(E2E) $(CHOSEN) ./e2e/... | $(REPORT)
 
 .PHONY: e2e-ci
@@ -417,7 +425,7 @@ profile: release ## record the profile for `make release` anew, from a cluster u
 	for admin in $$(sed -n 's/.*"admin": "\(.*\)".*/\1/p' $$dir/data/dev.json); do \
 	  curl -fsS -o $$dir/$${admin##*:}.prof "http://$$admin/debug/pprof/profile?seconds=40" & recording+=($$!); \
 	done; \
-	$(BIN)/release/lockstep bench --clients 1,256 --each --runs 1 --duration 10s --breakdown=false; \
+	$(BIN)/release/lockstep bench --clients 1,256 --each --runs 1 --duration 10s; \
 	timeout 12 redis-benchmark -q -l -c 64 -r 5000 -p $$(sed -n '/"redis": /{s/.*:\([0-9]*\)".*/\1/p;q}' $$dir/data/dev.json) EVAL \
 	  'if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) end return redis.call("set", KEYS[1], ARGV[1], "nx", "px", 9999)' \
 	  1 key:__rand_int__ holder > /dev/null || [ $$? = 124 ]; \

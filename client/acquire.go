@@ -73,6 +73,10 @@ func newAcquire(o *lockOptions, owner OwnerID, l *Lock, and ...*Lock) *acquire {
 // run sends the acquire, and returns nil once all of its locks are granted and valid. Otherwise it holds none of them, or
 // releases them in the background.
 func (a *acquire) run(ctx context.Context) error {
+	return traceAcquire(ctx, a.msg.GetPath(), a.obtain)
+}
+
+func (a *acquire) obtain(ctx context.Context) error {
 	if c := a.session.client; c.cfg.LongWait > 0 {
 		defer c.mono().AfterFunc(c.cfg.LongWait, func() { a.reportWait(ctx) }).Stop()
 	}

@@ -68,7 +68,8 @@ func (c *Client) AcquireLease(ctx context.Context, r LeaseRequest, opts ...LockO
 		return nil, err
 	}
 	l := c.Lease(r.Secret)
-	if err := l.acquire(ctx, r.message(&options)); err != nil {
+	obtain := func(ctx context.Context) error { return l.acquire(ctx, r.message(&options)) }
+	if err := traceAcquire(ctx, r.Path, obtain); err != nil {
 		return nil, err
 	}
 	return l, nil

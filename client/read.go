@@ -14,6 +14,7 @@ func ask[A any](ctx context.Context, l *link, q *query, get func(*lockstepv1.Nod
 	if ctx.Err() != nil {
 		return nil, notSent(ctx, q.op, q.path, ErrUnavailable)
 	}
+	q.propagate(ctx)
 	l.submit(&q.call)
 	var r result
 	select {

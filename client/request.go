@@ -85,6 +85,7 @@ func (r *request) asksForLock() bool { return r.owner() != 0 }
 func (r *request) do(ctx context.Context) error {
 	s := r.session
 	r.ready = make(chan struct{})
+	r.propagate(ctx)
 	s.mu.Lock()
 	over := s.closedLocked(r.op, r.path)
 	if over == nil {

@@ -13,8 +13,7 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// benchMeasures runs the benchmark on a cluster of real processes. It must report every span of an
-// acquire.
+// benchMeasures runs the benchmark on a cluster of real processes.
 func benchMeasures(t *testing.T, c *harness.Cluster) {
 	code, out := c.Run(t, "bench", "--clients", "1,4", "--runs", "1", "--duration", "300ms", "--warmup", "100ms", "-o", "json")
 	require.Equal(t, 0, code, out)
@@ -22,14 +21,6 @@ func benchMeasures(t *testing.T, c *harness.Cluster) {
 		Rows []struct {
 			PairsPerSecond float64 `json:"pairs_per_second"`
 			AcquireP50     int64   `json:"acquire_p50_ns"`
-		}
-		Acquire struct {
-			Acquires, Whole int
-			Mean            int64 `json:"mean_ns"`
-			Spans           []struct {
-				Mean  int64 `json:"mean_ns"`
-				Share float64
-			}
 		}
 	}
 	_, document, _ := strings.Cut(out, "{") // progress messages come before the document
@@ -39,13 +30,4 @@ func benchMeasures(t *testing.T, c *harness.Cluster) {
 		assert.Positive(t, r.PairsPerSecond)
 		assert.Positive(t, r.AcquireP50)
 	}
-	a := got.Acquire
-	assert.Greater(t, a.Whole, a.Acquires*9/10, "acquires with a complete trace")
-	var mean, share float64
-	for _, s := range a.Spans {
-		mean += float64(s.Mean)
-		share += s.Share
-	}
-	assert.InEpsilon(t, float64(a.Mean), mean, 0.001, "the spans add up to the acquire")
-	assert.InEpsilon(t, 1, share, 0.001)
 }

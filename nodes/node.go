@@ -9,6 +9,8 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 
+	"go.opentelemetry.io/otel/trace"
+
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/audit"
@@ -21,8 +23,8 @@ import (
 	"lockstep/nodes/peerrpc"
 	"lockstep/nodes/peers"
 	"lockstep/nodes/serve"
+	"lockstep/nodes/spans"
 	"lockstep/nodes/splitbrain"
-	"lockstep/nodes/tracing"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
@@ -36,9 +38,8 @@ type Deps struct {
 	// Rand is used only by this node, and only while New runs.
 	Rand   *rand.Rand
 	Logger *slog.Logger
-	// Tracing, if not nil, records the times at which the latest entries passed through
-	// this node.
-	Tracing *tracing.Recorder
+	// Tracing, if not nil, receives the spans of this node while it leads. Its spans must not block.
+	Tracing trace.TracerProvider
 	// Applied, if not nil, receives every applied entry first, so that nobody outside can
 	// learn of an entry before it does.
 	Applied replica.Sink
@@ -144,12 +145,17 @@ func (n *Node) build() error {
 	}
 	leaderships := leadership.Config{Propose: cfg.Batches, Confirm: cfg.Rounds, Lengthening: cfg.Lengthening, FirstToken: cfg.FirstToken}
 	n.tracker = leadership.New(cfg.Node, leaderships, leadership.Deps{
-		Voters: voters{n}, Clocks: deps.Clocks, Logger: deps.Logger, Tracing: deps.Tracing, Observer: deps.Observer,
+		Voters: voters{n}, Clocks: deps.Clocks, Logger: deps.Logger, Observer: deps.Observer,
 		Changed: func() { n.server.LeadershipChanged() }, Operator: n.preferred,
 	})
 	n.replica.Subscribe(n.tracker)
 	if deps.Observer != nil {
 		n.replica.Subscribe(observed{n.tracker, deps.Observer})
+	}
+	var tracer *spans.Tracer
+	if deps.Tracing != nil {
+		tracer = spans.New(deps.Tracing, deps.Clocks, func() bool { return n.tracker.Current() != nil })
+		n.replica.Subscribe(tracer)
 	}
 	n.server = serve.New(serve.Deps{
 		Identity: serve.Identity{Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version},
@@ -157,7 +163,7 @@ func (n *Node) build() error {
 		Clocks: deps.Clocks, Logger: deps.Logger, AddCounts: deps.Observer != nil,
 		RelayBase: deps.Rand.Uint64() >> 1, Certificates: deps.Certificates, Audit: deps.Audit, Bug: deps.Bug,
 		DiskFree: deps.DiskFree, HeartbeatTimeout: cfg.HeartbeatTimeout, SplitBrain: n.splitBrain,
-		Meter: n.Meter(), Report: deps.Report,
+		Meter: n.Meter(), Report: deps.Report, Tracer: tracer,
 	})
 	if deps.Audit != nil {
 		n.replica.Subscribe(deps.Audit)

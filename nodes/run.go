@@ -37,7 +37,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	raft, err := raftwire.Open(n.cfg.Config, raftwire.Deps{
 		Peers: n.peers, Stores: n.deps.Stores, Machine: n.replica,
-		Clocks: n.deps.Clocks, Logger: n.deps.Logger, Tracing: n.deps.Tracing, Halt: n.deps.Halt,
+		Clocks: n.deps.Clocks, Logger: n.deps.Logger, Halt: n.deps.Halt,
 		Acknowledged: func(node string, term, index uint64) { n.identity.Load().Acknowledged(node, term, index) },
 	})
 	if err == nil {

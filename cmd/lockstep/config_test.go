@@ -153,8 +153,7 @@ func TestErrorsSayWhichClusterWasUsed(t *testing.T) {
 	assert.NotContains(t, errs, client.ErrUnavailable.Error())
 }
 
-// The latency breakdown of `lockstep bench` needs the data directory of the cluster that it measures.
-func TestBenchUsesTheDataDirectoryOfItsCluster(t *testing.T) {
+func TestDataDirectoryBelongsToTheChosenCluster(t *testing.T) {
 	flags := clientMachine(t, time.Hour)
 	lockstepSays(t, cli.ExitOK, "config add orders --endpoints 127.0.0.1:9"+flags)
 	require.NoError(t, os.MkdirAll("data/client", 0o700))

@@ -16,7 +16,6 @@ import (
 	"lockstep/nodes"
 	"lockstep/nodes/admin"
 	"lockstep/nodes/disk"
-	"lockstep/nodes/tracing"
 	"lockstep/transport/renewal"
 	"lockstep/transport/secure"
 )
@@ -72,7 +71,6 @@ func adminPair(s *settings.Settings) (*adminserver.Pair, error) {
 // adminDeps holds what the admin HTTP server reports on.
 type adminDeps struct {
 	node      *nodes.Node
-	recorder  *tracing.Recorder
 	measured  *metrics.Metrics
 	directory *disk.Directory
 	identity  *renewal.Reloader
@@ -92,7 +90,6 @@ func adminHandler(s *settings.Settings, d adminDeps) http.Handler {
 	if s.Admin.Pprof {
 		one := make(chan struct{}, 1)
 		handle := func(path string, h http.HandlerFunc) { mux.Handle(path, oneAtATime(one, h)) }
-		handle("GET /traces", admin.Traces(d.recorder).ServeHTTP)
 		handle("GET /debug/pprof/", pprof.Index)
 		handle("GET /debug/pprof/cmdline", pprof.Cmdline)
 		handle("GET /debug/pprof/profile", pprof.Profile)

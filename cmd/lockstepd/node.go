@@ -19,6 +19,7 @@ import (
 	"lockstep/cmd/lockstepd/internal/adminserver"
 	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/cmd/lockstepd/internal/metrics"
+	"lockstep/cmd/lockstepd/internal/otlp"
 	"lockstep/engine"
 	"lockstep/gateway/httpapi"
 	"lockstep/internal/backups"
@@ -29,7 +30,6 @@ import (
 	"lockstep/nodes/disk"
 	"lockstep/nodes/disk/auditlog"
 	"lockstep/nodes/group/raftwire"
-	"lockstep/nodes/tracing"
 	"lockstep/transport/choice"
 	"lockstep/transport/clocks/system"
 	"lockstep/transport/proxy"
@@ -90,7 +90,8 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	following, stop := context.WithCancel(context.Background())
 	defer stop()
 	background.Go(func() { identity.Follow(following, certificateInterval, network) })
-	recorder := tracing.New(clocks.Mono, tracing.DefaultEntries)
+	tracing, flushSpans := otlp.Start(otlp.Node{Name: s.Node, Cluster: s.Cluster, Version: cfg.Version}, logger)
+	defer flushSpans()
 	seen, err := applied(s)
 	if err != nil {
 		return err
@@ -98,7 +99,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	measured, stores := metrics.New(), directory.Stores()
 	stores.Log = measured.Log(stores.Log)
 	node, err := nodes.New(cfg, nodes.Deps{
-		Network: network, Stores: stores, Clocks: clocks, Rand: system.Rand(), Logger: logger, Tracing: recorder,
+		Network: network, Stores: stores, Clocks: clocks, Rand: system.Rand(), Logger: logger, Tracing: tracing,
 		Applied: seen, Observer: measured, Audit: records,
 		Certificates: func() *lockstepv1.Certificates { return certificateReport(identity.Current(), gate) },
 		DiskFree:     directory.Free,
@@ -116,7 +117,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	if ports.admin != nil {
 		adminConfig.Access.Revoked = node.Revoked
 		server := adminserver.New(adminConfig, adminHandler(s, adminDeps{
-			node: node, recorder: recorder, measured: measured, directory: directory, identity: identity, own: own, gate: gate,
+			node: node, measured: measured, directory: directory, identity: identity, own: own, gate: gate,
 		}), logger)
 		go server.Serve(ports.admin)
 		defer server.Close()

@@ -53,6 +53,7 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 // ask returns the answer to a frame. It retries through a change of leader, which is safe for every request.
 // A refusal is a *serve.RefusalError, and an outcome in doubt is a problem with CODE_UNKNOWN_OUTCOME.
 func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
+	f.TraceContext = traceContext(c.header)
 	retry := serve.Retry{Clock: c.conn.clock, Deadline: c.conn.clock.Now().Add(retryDeadline)}
 	answer, err := retry.Do(ctx, func(bool) (*lockstepv1.NodeFrame, error) { return c.attempt(ctx, f) })
 	if codeOf(err) == lockstepv1.Code_CODE_NO_LEADER { // a load balancer chooses another node only for a new connection

@@ -35,6 +35,7 @@ var rules = []rule{
 	{"internal/testenv", []string{}, "the tests of every package may import it"},
 	{"internal/fair", []string{}, "it divides any resource"},
 	{"internal/ratelimit", []string{}, "it limits any rate"},
+	{"internal/tracecontext", []string{}, "clients, gateways and nodes share the encoding of a span"},
 	{"internal/point", []string{}, "it says what a position is made of"},
 	{"internal/traffic", []string{"api/..."}, "clients and recorders share its types, so it imports neither"},
 	{"internal/configfile", []string{}, "it knows no options"},
@@ -91,7 +92,10 @@ var rules = []rule{
 	},
 	{
 		"gateway",
-		[]string{"nodes/serve", "nodes/group/watch", "engine", "engine/logtime", "api/...", "transport", "transport/certs", "transport/password"},
+		[]string{
+			"nodes/serve", "nodes/group/watch", "engine", "engine/logtime", "api/...", "transport", "transport/certs", "transport/password",
+			"internal/tracecontext",
+		},
 		"a gateway translates for Handle, and reaches neither the log nor a socket",
 	},
 	{"docs/examples", []string{"client", "client/cache"}, "examples import what users import"},
@@ -101,7 +105,6 @@ var rules = []rule{
 	{"e2e", nil, ""},
 
 	// Inside nodes: each row may use the rows above it, as far as it lists them.
-	{"nodes/tracing", []string{}, "every part of a node measures with it"},
 	{"nodes/share", []string{"internal/ratelimit"}, "it counts what clients use, whatever that is"},
 	{"nodes/splitbrain", []string{"api/..."}, "it weighs evidence that is handed in"},
 	{"nodes/group/expiry", []string{"engine/...", "internal/probe"}, "silence is arithmetic on clocks that are handed in"},
@@ -119,7 +122,7 @@ var rules = []rule{
 	},
 	{
 		"nodes/group/raftwire",
-		[]string{"nodes/group/raftwire/...", "nodes/peers", "nodes/tracing", "transport/...", "api/...", "internal/probe"},
+		[]string{"nodes/group/raftwire/...", "nodes/peers", "transport/...", "api/...", "internal/probe"},
 		"only raftwire knows hashicorp/raft, and it knows nothing of locks",
 	},
 	{
@@ -146,7 +149,7 @@ var rules = []rule{
 	{"nodes/backup", []string{"nodes/group/raftwire", "engine/...", "internal/ratelimit"}, "a file format knows no servers"},
 	{
 		"nodes/group/propose",
-		[]string{"nodes/share", "nodes/group/raftwire", "nodes/group/replica", "nodes/tracing", "engine/...", "internal/probe"},
+		[]string{"nodes/share", "nodes/group/raftwire", "nodes/group/replica", "engine/...", "internal/probe"},
 		"it turns commands into log entries",
 	},
 	{"nodes/describe", []string{"engine", "api/...", "internal/phrase", "internal/quote"}, "it turns facts into sentences"},
@@ -166,19 +169,22 @@ var rules = []rule{
 	{"nodes/disk/auditlog", []string{"nodes/audit", "nodes/disk", "internal/ratelimit"}, "it stores audit records in files"},
 	{"nodes/group/leadership", []string{
 		"nodes/group/expiry", "nodes/group/quorum", "nodes/group/propose", "nodes/group/replica",
-		"nodes/group/raftwire", "nodes/tracing", "engine/...", "transport/...", "internal/probe",
+		"nodes/group/raftwire", "engine/...", "transport/...", "internal/probe",
 	}, "it holds everything that ends with a term"},
 	{"nodes/attempts", []string{"nodes/share", "engine"}, "it counts refusals that are handed in"},
 	{"nodes/selection", []string{"nodes/attempts", "engine", "api/..."}, "it searches a view, and knows no connections"},
+	{"nodes/spans", []string{
+		"nodes/group/propose", "nodes/group/replica", "engine/...", "api/...", "transport/clocks", "internal/ratelimit", "internal/tracecontext",
+	}, "it describes what has happened, and decides nothing about locks"},
 	{"nodes/serve", []string{
-		"nodes/attempts", "nodes/selection",
+		"nodes/attempts", "nodes/selection", "nodes/spans",
 		"nodes/audit", "nodes/group/leadership", "nodes/group/expiry", "nodes/group/quorum", "nodes/splitbrain",
 		"nodes/group/propose", "nodes/peerrpc", "nodes/peers", "nodes/group/raftwire", "nodes/group/replica",
 		"nodes/share", "nodes/wire", "nodes/backup", "engine/...", "api/...", "transport/...", "internal/probe", "internal/ratelimit",
 		"nodes/describe", "internal/diagnosis",
 	}, "it serves clients and reaches no disk"},
 	{"nodes/nodestest", []string{"nodes/...", "engine/...", "api/...", "transport/..."}, "it runs whole nodes, for tests"},
-	{"nodes/admin", []string{"nodes/tracing", "api/..."}, "health checks need no lock"},
+	{"nodes/admin", []string{"api/..."}, "health checks need no lock"},
 	{
 		"nodes",
 		[]string{"nodes/...", "engine/...", "api/...", "transport/...", "internal/probe"},
@@ -218,6 +224,7 @@ var forbidden = []struct{ folder, except, imported, why string }{
 	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/look", "command groups share code through cli and query"},
 	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/operate", "command groups share code through cli and query"},
 	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/config", "command groups share code through cli and query"},
+	{".", "cmd/lockstepd", "go.opentelemetry.io/otel/sdk/trace", "only lockstepd exports spans: clients and nodes use the API alone"},
 	{".", "cmd/lockstep", "charm.land/bubbletea/v2", "only lockstep draws on a terminal"},
 	{".", "", "golang.org/x/time/rate", "use internal/ratelimit: there is one token bucket"},
 	{".", "", "math/rand", "use math/rand/v2 with a generator that is handed in"},
@@ -252,7 +259,7 @@ func TestPackagesImportWhatTheRulesAllow(t *testing.T) {
 		t.Errorf("%s imports %s: %s", file, imported, home.why)
 	})
 	for _, r := range rules {
-		if r.folder != "nodes/tracing" && r.folder != "internal/probe" && r.folder != "nodes/group/expiry" {
+		if r.folder != "internal/probe" && r.folder != "nodes/group/expiry" {
 			require.Positive(t, seen[r.folder], "no import seen in %s: the test looks at the wrong place", r.folder)
 		}
 	}

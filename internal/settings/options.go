@@ -49,7 +49,7 @@ func options(s *Settings) *pflag.FlagSet {
 	f.Var((*principals)(&s.Admin.Hosts), "admin-hosts",
 		"names of the admin HTTP server besides localhost, such as those of a proxy; without TLS it refuses requests for others")
 	f.VarPF((*boolean)(&s.Admin.Pprof), "admin-pprof", "",
-		"serve profiles under /debug/pprof/ and timings of log entries under /traces on the admin HTTP server").NoOptDefVal = "true"
+		"serve profiles under /debug/pprof/ on the admin HTTP server").NoOptDefVal = "true"
 	f.Var((*level)(&s.Log.Level), "log-level", "debug, info, warn or error")
 	f.Var(&choice{&s.Log.Format, []string{FormatText, FormatJSON}}, "log-format", "text or json")
 	f.StringVar(&s.Audit.Directory, "audit-directory", s.Audit.Directory,

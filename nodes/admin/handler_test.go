@@ -6,15 +6,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
-	"time"
 
-	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/admin"
-	"lockstep/nodes/tracing"
 )
 
 type node struct{ healthy, ready error }
@@ -56,28 +53,4 @@ func TestStatusIsJSON(t *testing.T) {
 	assert.Equal(t, "n1", got["node"])
 	assert.Equal(t, "7", got["term"])
 	assert.Equal(t, false, got["serving"])
-}
-
-func TestTraces(t *testing.T) {
-	clock := clockwork.NewFakeClock()
-	recorder := tracing.New(clock, 16)
-	ask := func(query string) *httptest.ResponseRecorder {
-		w := httptest.NewRecorder()
-		admin.Traces(recorder).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/traces"+query, nil))
-		return w
-	}
-	assert.JSONEq(t, `{"origin_unix_ns": "0", "entries": []}`, ask("").Body.String())
-	origin := clock.Now().UnixNano()
-	recorder.Note(tracing.Writing, 4, 4)
-	clock.Advance(3 * time.Microsecond)
-	recorder.Note(tracing.Written, 4, 5)
-	var got admin.TraceReport
-	require.NoError(t, json.Unmarshal(ask("").Body.Bytes(), &got))
-	assert.Equal(t, admin.TraceReport{Origin: origin, Entries: []admin.EntryTrace{
-		{Index: 4, At: map[string]int64{"writing": 0, "written": 3000}},
-		{Index: 5, At: map[string]int64{"written": 3000}},
-	}}, got)
-	require.NoError(t, json.Unmarshal(ask("?after=4").Body.Bytes(), &got))
-	assert.Len(t, got.Entries, 1)
-	assert.Equal(t, http.StatusBadRequest, ask("?after=x").Code)
 }

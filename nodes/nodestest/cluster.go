@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/trace"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes"
@@ -66,6 +67,8 @@ type Config struct {
 	Observer func(name string) nodes.Observer
 	// Audit, if not nil, is the audit log of all nodes. The nodes call it concurrently.
 	Audit audit.Log
+	// Tracing, if not nil, receives the spans of all nodes.
+	Tracing trace.TracerProvider
 }
 
 // Cluster is a set of nodes and the network between them. Its methods must be called from the
@@ -261,7 +264,7 @@ func (c *Cluster) deps(m *member) nodes.Deps {
 		Clocks:  c.clocks,
 		Rand:    rand.New(rand.NewPCG(c.rand.Uint64(), c.rand.Uint64())),
 		Logger:  logger().With("node", m.name),
-		Applied: c.cfg.Applied, Observer: observer, Audit: c.cfg.Audit, Certificates: m.certificate.Load,
+		Applied: c.cfg.Applied, Observer: observer, Audit: c.cfg.Audit, Tracing: c.cfg.Tracing, Certificates: m.certificate.Load,
 		Report: func(w io.Writer) error {
 			_, err := io.WriteString(w, m.name)
 			return err

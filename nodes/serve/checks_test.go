@@ -25,7 +25,7 @@ func whole() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{Session: 1, Secret: secret}}},
 		{Body: &lockstepv1.ClientFrame_TakeOverSession{TakeOverSession: &lockstepv1.TakeOverSession{Session: 1, Secret: secret, Nonce: 1}}},
 		{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
-			Header: h, Owner: 1, Path: "/a", Mode: lockstepv1.Mode_MODE_SHARED,
+			Header: h, Owner: 1, Path: "/a", Mode: lockstepv1.Mode_MODE_SHARED, Link: "http://l",
 			And: []*lockstepv1.LockRequest{{Path: "/b", Mode: lockstepv1.Mode_MODE_SHARED}},
 		}}},
 		{Body: &lockstepv1.ClientFrame_Release{Release: &lockstepv1.Release{Header: h, Owner: 1, Path: "/a", Token: 1}}},
@@ -42,7 +42,7 @@ func whole() []*lockstepv1.ClientFrame {
 			Revoked: []*lockstepv1.RevokedCertificate{{Principal: "p", Serial: "1"}},
 		}}}},
 		{Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: &lockstepv1.AcquireLease{
-			Secret: secret, Label: "l", Path: "/a", Mode: lockstepv1.Mode_MODE_EXCLUSIVE, Data: []byte("v"),
+			Secret: secret, Label: "l", Path: "/a", Mode: lockstepv1.Mode_MODE_EXCLUSIVE, Data: []byte("v"), Link: "http://l",
 		}}},
 		{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{Secret: secret, Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: secret, Path: "/a"}}},
@@ -83,6 +83,8 @@ var elsewhere = map[protoreflect.FullName]string{
 	"lockstep.v1.ACL.usage":           "it belongs to an answer",
 	"lockstep.v1.Leftover.principal":  "it belongs to an answer",
 	"lockstep.v1.ListHistory.actions": "package audit knows the actions",
+
+	"lockstep.v1.ClientFrame.trace_context": "parse drops a long one, and package spans ignores an invalid one",
 }
 
 // Whoever adds a text to a request has to bound it, and whoever adds a path has to check it: what answers the request

@@ -45,7 +45,7 @@ func runCommand(q *request) {
 func (q *request) propose() error { return q.proposeFor(q) }
 
 func (q *request) proposeFor(done propose.Completion) error {
-	from := propose.Caller{Principal: q.Principal(), Quota: q.conn.lookUp(q.server).quota.Requests}
+	from := propose.Caller{Principal: q.Principal(), Quota: q.conn.lookUp(q.server).quota.Requests, Batch: q.span.Batch()}
 	from.Origin = replica.Origin{Relay: q.conn.key.node, Address: q.conn.client.Address, Credential: q.conn.client.Serial}
 	from.Exhausted = from.Quota > 0 && q.server.limiter.exhausted(from.Principal, from.Quota, q.server.clocks.Mono.Now())
 	q.expect()
@@ -60,6 +60,7 @@ var _ propose.Completion = (*request)(nil)
 
 // Decided implements propose.Completion.
 func (q *request) Decided(result engine.Result) {
+	q.span.Decided(result)
 	if !q.claimReply() {
 		return
 	}

@@ -63,7 +63,7 @@ func (in *inbox) expect(request *lockstepv1.ClientFrame) *pendingCall {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.last++
-	a.request = &lockstepv1.ClientFrame{Id: in.last, Body: request.GetBody()}
+	a.request = &lockstepv1.ClientFrame{Id: in.last, TraceContext: request.GetTraceContext(), Body: request.GetBody()}
 	in.waiting[in.last] = a
 	return a
 }

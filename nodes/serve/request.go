@@ -9,6 +9,7 @@ import (
 	"lockstep/engine"
 	"lockstep/internal/probe"
 	"lockstep/nodes/group/leadership"
+	"lockstep/nodes/spans"
 	"lockstep/nodes/wire"
 	"lockstep/transport"
 )
@@ -47,6 +48,8 @@ type request struct {
 	polls bool
 	// attempted has a bit for each KeyChange.Attempt. These are not written to the log either.
 	attempted uint64
+	// span is nil unless the request is a command that is traced.
+	span *spans.Request
 }
 
 // submit is the common entry for streams and for Handle: it processes f as its row prescribes. It returns once the request is
@@ -96,6 +99,9 @@ func (q *request) parse() (violation string) {
 		return "a request has id 0, which is reserved for pushes"
 	case q.purpose == transport.PurposeHeartbeat && q.row.cost != heartbeatQuota:
 		return "a heartbeat stream takes only heartbeats: send other requests on an ops stream"
+	}
+	if len(q.frame.GetTraceContext()) > engine.TraceContextBytes {
+		q.frame.TraceContext = nil // it must not fail the request, nor take memory while a read waits
 	}
 	if q.row.consistency == inLog {
 		q.command = q.translate()
@@ -170,7 +176,15 @@ func (q *request) route(payload []byte) (here bool) {
 		return false
 	}
 	q.endWithLeadership(q.leadership)
+	q.startSpan()
 	return true
+}
+
+// startSpan begins to trace a command that has reached the leader.
+func (q *request) startSpan() {
+	if q.command != nil {
+		q.span = q.server.tracer.Start(q.frame, q.command, spans.Caller{Principal: q.Principal(), Relay: q.conn.key.node})
+	}
 }
 
 // authorize refuses a request that its caller may not make, or whose command is invalid in every state.
@@ -215,9 +229,13 @@ func (q *request) reply(answer *lockstepv1.NodeFrame) {
 
 // refuse sends a refusal, without the details that the principal may not read. It audits forbidden attempts.
 func (q *request) refuse(refused *engine.Refused) {
+	q.span.Decided(refused)
 	q.noteIfForbidden(refused)
 	q.reply(wire.Answer(q.redact(refused)))
 }
 
 // fail says that the request was not executed, or that its outcome is unknown.
-func (q *request) fail(p *lockstepv1.Problem) { q.problem(q.id, p) }
+func (q *request) fail(p *lockstepv1.Problem) {
+	q.span.Failed(p.GetCode())
+	q.problem(q.id, p)
+}

@@ -18,6 +18,7 @@ import (
 	"lockstep/nodes/peerrpc"
 	"lockstep/nodes/peers"
 	"lockstep/nodes/share"
+	"lockstep/nodes/spans"
 	"lockstep/nodes/splitbrain"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
@@ -93,6 +94,8 @@ type Deps struct {
 	// DiskFree, if not nil, returns the free disk space in bytes. HeartbeatTimeout is Raft's heartbeat timeout. The status reports both.
 	DiskFree         func() (uint64, error)
 	HeartbeatTimeout time.Duration
+	// Tracer is nil if the node records no spans.
+	Tracer *spans.Tracer
 	// SplitBrain has findings for the status.
 	SplitBrain *splitbrain.Monitor
 	// Audit is this node's audit log, or nil if it keeps none.
@@ -140,6 +143,8 @@ type Server struct {
 	heartbeatTimeout time.Duration
 	health           health
 	splitBrain       *splitbrain.Monitor
+	// tracer may be nil.
+	tracer *spans.Tracer
 
 	// requests counts the requests of clients that are connected to this node.
 	requests atomic.Uint64
@@ -182,7 +187,7 @@ func New(deps Deps) *Server {
 		peers: deps.Peers, members: deps.Members, operators: deps.Operators,
 		clocks: deps.Clocks, logger: deps.Logger, audit: deps.Audit,
 		started: int64(deps.Clocks.Boot()), certificates: deps.Certificates, counted: deps.AddCounts,
-		diskFree: deps.DiskFree, heartbeatTimeout: deps.HeartbeatTimeout, splitBrain: deps.SplitBrain,
+		diskFree: deps.DiskFree, heartbeatTimeout: deps.HeartbeatTimeout, splitBrain: deps.SplitBrain, tracer: deps.Tracer,
 		relays: map[*relay]struct{}{}, changed: make(chan struct{}),
 		largeSlots: share.NewFairSemaphore(maxConcurrentLarge()), backupLock: make(chan struct{}, 1), bug: deps.Bug,
 		report: deps.Report, meter: deps.Meter,

@@ -102,6 +102,7 @@ class SessionClaim(Claim):
             raise Refused(f"the margin exceeds half of the TTL of the outer lock, which is {session.ttl:g} s: lengthen that", "invalid")
         self._join(owner, Holding(self.terms.paths, owner.number, lambda: session.validity.left()))
         holding = self.holding
+        holding.trace_header = self.terms.trace_header
         session.holdings.add(holding)
         owner.asking = self
         session.waiting += 1
@@ -149,6 +150,8 @@ class SessionClaim(Claim):
             self.holding.wait_until = self.began + terms.wait
         if others:
             request["and"] = others
+        if terms.link:
+            request["link"] = terms.link
         if terms.hold:
             request["holdNs"] = round(terms.hold * 1e9)
         return request

@@ -23,7 +23,8 @@ from ._owners import Claims, current_actor
 from ._rate import RateLimiter
 from ._reads import Leader, LockState, Value
 from ._subscription import Event
-from ._terms import DAY, Seconds, Terms, check_callback, check_flags, check_mode, check_paths, check_value, check_wait, seconds
+from ._terms import DAY, Seconds, Terms, check_callback, check_flags, check_link, check_mode, check_paths, check_value, check_wait, seconds
+from ._trace import AcquireSpan
 from ._watch import Watch
 
 T = TypeVar("T")
@@ -101,6 +102,7 @@ class Client:
         permits: int = 1,
         of: int = 0,
         value: str | bytes = "",
+        link: str = "",
         reentrant: bool = False,
         within: Grant | None = None,
         detached: bool = False,
@@ -117,12 +119,14 @@ class Client:
             permits: For a counting lock: take so many permits...
             of: ...of this total.
             value: The value of the first lock while it is held.
+            link: The http or https URL of your job or trace, which others see while you hold the locks.
             reentrant: If the caller holds the locks already, share that grant and its terms.
             within: Count as nested in this grant of another thread or task.
             detached: Belong to no thread or task, because another one releases the locks.
             on_lost: Called once, in a thread or greenlet of its own, when the work must stop.
         """
         check_flags(reentrant=reentrant, detached=detached)
+        check_link(link)
         check_callback(on_lost)
         outer = within._claim if isinstance(within, Grant) and within._client is self else None
         if within is not None and not isinstance(outer, SessionClaim):
@@ -133,7 +137,7 @@ class Client:
         hold = self._hold if hold is None else seconds("hold", hold, _MIN_HOLD, 30 * DAY)
         margin = None if margin is None else seconds("margin", margin, 0, min(ttl or self._ttl, hold or DAY) / 2)
         paths, mode = check_paths(path, *more), check_mode(shared, permits, of)
-        terms = Terms(paths, mode, check_wait(wait), ttl, hold, margin, check_value(value), reentrant, on_lost=on_lost)
+        terms = Terms(paths, mode, check_wait(wait), ttl, hold, margin, check_value(value), reentrant, on_lost=on_lost, link=link)
 
         def new_claim(terms: Terms, blocking: bool) -> Claim:
             core = self._running()
@@ -234,17 +238,19 @@ class Client:
         """Is `set_value` for asyncio."""
         return await self._set_value(path, value, if_version).wait_async()
 
-    def acquire_lease(self, path: str, *more: str, ttl: Seconds, wait: Seconds | None = 0) -> Lease:
+    def acquire_lease(self, path: str, *more: str, ttl: Seconds, wait: Seconds | None = 0, link: str = "") -> Lease:
         """Takes exclusive locks for another process, which must `adopt` their secret within `ttl`. A wait takes a connection."""
-        request = self._request_lease((path, *more), ttl, wait)
-        request.wait()
-        return request.keep()
+        with AcquireSpan(self._lease_terms((path, *more), ttl, wait, link)) as terms:
+            request = self._request_lease(terms)
+            request.wait()
+            return request.keep()
 
-    async def acquire_lease_async(self, path: str, *more: str, ttl: Seconds, wait: Seconds | None = 0) -> Lease:
+    async def acquire_lease_async(self, path: str, *more: str, ttl: Seconds, wait: Seconds | None = 0, link: str = "") -> Lease:
         """Is `acquire_lease` for asyncio."""
-        request = self._request_lease((path, *more), ttl, wait)
-        await request.wait_async()
-        return request.keep()
+        with AcquireSpan(self._lease_terms((path, *more), ttl, wait, link)) as terms:
+            request = self._request_lease(terms)
+            await request.wait_async()
+            return request.keep()
 
     def adopt(self, secret: str, *, margin: Seconds | None = None, on_lost: OnLost | None = None) -> Lock:
         """Returns a lock that keeps a lease alive, and releases it in the end. Taking it raises LockLost if the lease has ended.
@@ -310,8 +316,12 @@ class Client:
         core, (path,), data = self._running(), check_paths(path), check_value(value)
         return Call[int](core).start(lambda wanted: _reads.set_value(core.session(None), path, data, {"ifVersion": if_version}, wanted))
 
-    def _request_lease(self, paths: tuple[str, ...], ttl: Seconds, wait: Seconds | None) -> LeaseRequest:
-        request = LeaseRequest(self._running(), Terms(check_paths(*paths), {}, check_wait(wait), seconds("ttl", ttl, 1, 30 * DAY)))
+    @staticmethod
+    def _lease_terms(paths: tuple[str, ...], ttl: Seconds, wait: Seconds | None, link: str) -> Terms:
+        return Terms(check_paths(*paths), {}, check_wait(wait), seconds("ttl", ttl, 1, 30 * DAY), link=check_link(link))
+
+    def _request_lease(self, terms: Terms) -> LeaseRequest:
+        request = LeaseRequest(self._running(), terms)
         request.core.submit(request, request.run)
         return request
 

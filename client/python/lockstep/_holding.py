@@ -29,6 +29,7 @@ class Holding:
         self.sequence = 0
         self.sent = Span()
         self.wait_until = 0.0
+        self.trace_header = ""
         self.queued = False
         self.settled = False
         """The request will get no further grant. If it lacks some and has no error, it should be made again."""

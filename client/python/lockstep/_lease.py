@@ -57,14 +57,15 @@ class LeaseRequest(Claim):
     async def obtain(self) -> None:
         terms, tries = self.terms, 0
         first, *others = self._locks
-        request = {**first, "and": others, "label": self.core.label, "ttlMs": round((terms.ttl or 0) * 1000)}
+        request = {**first, "and": others, "label": self.core.label, "link": terms.link, "ttlMs": round((terms.ttl or 0) * 1000)}
         while not self.given_up:
             left = min(self.began + terms.wait - now(), 2e6)
             wait_ms = -1 if terms.wait == math.inf else max(round(left * 1000), 1) if terms.wait else 0
             sent, self._sent = now(), True
             try:
                 # The service keeps its place for 6 s after a request has ended.
-                answer = await self.core.link.attempt("LeaseService/Acquire", {**request, "secret": self.secret, "waitMs": wait_ms}, "", 4)
+                body = {**request, "secret": self.secret, "waitMs": wait_ms}
+                answer = await self.core.link.attempt("LeaseService/Acquire", body, terms.trace_header, 4)
                 self.holding.add(answer)
                 return
             except Unavailable:

@@ -18,6 +18,7 @@ from ._grant import Grant
 from ._host import current_task
 from ._owners import current_actor
 from ._terms import Terms
+from ._trace import AcquireSpan
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -157,28 +158,30 @@ class Lock:
         return grant, claim
 
     def _acquire(self, terms: Terms) -> Grant:
-        grant, claim = self._begin(terms, blocking=True)
-        try:
-            claim.wait()
-            grant.check()
-            return grant
-        except BaseException as error:
-            claim.give_up()
-            if not isinstance(error, Error):
-                claim.ended.wait(_WITHDRAW_PATIENCE)
-            raise
+        with AcquireSpan(terms) as traced:
+            grant, claim = self._begin(traced, blocking=True)
+            try:
+                claim.wait()
+                grant.check()
+                return grant
+            except BaseException as error:
+                claim.give_up()
+                if not isinstance(error, Error):
+                    claim.ended.wait(_WITHDRAW_PATIENCE)
+                raise
 
     async def _acquire_async(self, terms: Terms) -> Grant:
-        grant, claim = self._begin(terms, blocking=False)
-        try:
-            await claim.wait_async()
-            grant.check()
-            return grant
-        except BaseException as error:
-            claim.give_up()
-            if not isinstance(error, (Error, GeneratorExit)):
-                await claim.ended.wait_async(_WITHDRAW_PATIENCE)
-            raise
+        with AcquireSpan(terms) as traced:
+            grant, claim = self._begin(traced, blocking=False)
+            try:
+                await claim.wait_async()
+                grant.check()
+                return grant
+            except BaseException as error:
+                claim.give_up()
+                if not isinstance(error, (Error, GeneratorExit)):
+                    await claim.ended.wait_async(_WITHDRAW_PATIENCE)
+                raise
 
     def _leave(self, statement: object) -> _Block:
         blocks = list(self._blocks.copy())

@@ -38,6 +38,8 @@ class Party(NamedTuple):
     """For how long it has held the lock, or waited."""
     token: int
     """0 for a waiter."""
+    link: str = ""
+    """The URL that a holder has given for its job."""
 
 
 class LockState(NamedTuple):
@@ -60,7 +62,8 @@ def leader_of(value: Value) -> Leader | None:
 def _party(explanation: Json, sessions: dict[str, Json], of: Json) -> Party:
     session = sessions.get(of.get("session", ""), {})
     seconds = max(int(explanation["lock"].get("nowNs", 0)) - int(of.get("sinceNs", 0)), 0) / 1e9
-    return Party(session.get("label", ""), session.get("principal", ""), of["mode"][5:].lower(), seconds, int(of.get("token", 0)))
+    label, principal = session.get("label", ""), session.get("principal", "")
+    return Party(label, principal, of["mode"][5:].lower(), seconds, int(of.get("token", 0)), of.get("link", ""))
 
 
 async def _explain(link: Link, path: str, limit: int, wanted: Callable[[], bool]) -> tuple[Json, Callable[[Json], Party]]:

@@ -89,9 +89,9 @@ class Session:
             finally:
                 self._answered(sequence)
 
-    async def call(self, method: str, request: Json, wanted: Callable[[], bool]) -> Json:
+    async def call(self, method: str, request: Json, wanted: Callable[[], bool], headers: str = "") -> Json:
         try:
-            return await self._link.call(method, request, lambda: not self.over and wanted(), self._header)
+            return await self._link.call(method, request, lambda: not self.over and wanted(), self._header + headers)
         except Refused as error:
             if error.reason not in _GONE:
                 raise
@@ -119,7 +119,7 @@ class Session:
             request["waitNs"] = max(round((holding.wait_until - now()) * 1e9), 1_000_000)
         while sequence in self._unanswered:
             try:
-                await self.call("LockService/Acquire", request, lambda: sequence in self._unanswered)
+                await self.call("LockService/Acquire", request, lambda: sequence in self._unanswered, holding.trace_header)
                 while sequence in self._unanswered:  # a success counts only at its place among the events
                     await self._changed.wait()
             except Error as error:

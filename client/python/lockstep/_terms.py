@@ -28,6 +28,8 @@ class Terms(NamedTuple):
     reentrant: bool = False
     campaign: bool = False
     on_lost: Callable[[LockLost], object] | None = None
+    link: str = ""
+    trace_header: str = ""
 
 
 def seconds(name: str, value: Seconds, least: float, most: float) -> float:
@@ -73,6 +75,13 @@ def check_value(value: str | bytes) -> bytes:
     if len(data) > _MAX_VALUE:
         raise ValueError(f"the value has {len(data)} bytes: want at most {_MAX_VALUE}")
     return data
+
+
+def check_link(link: str) -> str:
+    """The service checks its form."""
+    if not isinstance(link, str):
+        raise TypeError(f"a link is a str, not {type(link).__name__}")
+    return link
 
 
 def check_callback(on_lost: object) -> None:

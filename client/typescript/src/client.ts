@@ -11,6 +11,7 @@ import { checkTick, runTick } from "./once.js";
 import * as check from "./options.js";
 import type { Granted, Requests, Terms } from "./protocol.js";
 import { newRateLimiter } from "./rate.js";
+import { traceAcquire } from "./trace.js";
 import type { ClientOptions, Config, Grant, Leader, Lease, LockEvent, LockOptions, LockState, Logger, Value, Work } from "./types.js";
 import type { OnceOptions, Rate, RateLimiter } from "./types.js";
 
@@ -21,7 +22,7 @@ type WatchOptions = { recursive?: boolean; confirm?: boolean; signal?: AbortSign
 type AdoptOptions = Pick<LockOptions, "marginMs">;
 
 const { waitMs, ...TRY } = check.LOCK;
-const { ttlMs, holdMs, marginMs, signal } = check.LOCK;
+const { ttlMs, holdMs, marginMs, link, signal } = check.LOCK;
 
 const debug = debuglog("lockstep");
 const DEFAULT_LOGGER: Logger = {
@@ -184,10 +185,11 @@ export class Client implements AsyncDisposable {
   }
 
   /** Takes exclusive locks for another process, which must `adopt` their secret within `ttlMs`. By default it does not wait. */
-  async acquireLease(paths: Paths, options: { ttlMs: number; waitMs?: number; signal?: AbortSignal }): Promise<Lease> {
+  async acquireLease(paths: Paths, options: { ttlMs: number; waitMs?: number; link?: string; signal?: AbortSignal }): Promise<Lease> {
     const leaseTTL = check.ms(1000, 30 * check.DAY_MS);
-    leaseTTL(check.checkOptions(options, { ttlMs: leaseTTL, waitMs, signal }).ttlMs, "ttlMs");
-    return await this.#lease(check.termsOf(paths, { ...options, waitMs: options.waitMs ?? 0 }, {}), options.signal);
+    leaseTTL(check.checkOptions(options, { ttlMs: leaseTTL, waitMs, link, signal }).ttlMs, "ttlMs");
+    const terms = check.termsOf(paths, { ...options, waitMs: options.waitMs ?? 0 }, {});
+    return await traceAcquire(terms, (traced) => this.#lease(traced, options.signal));
   }
 
   async #lease(terms: Terms, signal?: AbortSignal): Promise<Lease> {
@@ -268,7 +270,8 @@ export class Client implements AsyncDisposable {
     }
     const enclosing = [...new Set(around)].filter((hold) => hold.channel === channel && !hold.problem());
     const ids = enclosing.map((hold) => hold.id);
-    return await this.#grant(await request(channel, "acquire", [terms, ids], options.signal, holdOf(channel, enclosing)), !!terms.value);
+    const send = (traced: Terms) => request(channel, "acquire", [traced, ids], options.signal, holdOf(channel, enclosing));
+    return await this.#grant(await traceAcquire(terms, send), !!terms.value);
   }
 
   async #grant(hold: Hold, hasValue: boolean): Promise<Grant> {

@@ -37,6 +37,7 @@ export const LOCK: Record<keyof LockOptions, Check> = {
   permits: integer,
   of: integer,
   value: bytes,
+  link: text,
   reentrant: flag,
   within: must("a grant", (value) => typeof value?.check === "function"),
   detached: flag,
@@ -108,5 +109,5 @@ export function termsOf(paths: string | readonly string[], options: LockOptions,
   if (value && (shared || of)) throw new RangeError("only an exclusive lock can have a value");
   ms(0, Math.min(ttlMs ?? defaults.ttlMs ?? DEFAULT_TTL_MS, holdMs ?? Infinity) / 2)(marginMs ?? 0, "marginMs");
   const mode = of ? { mode: "MODE_PERMIT", permits, of } : { mode: shared ? "MODE_SHARED" : "MODE_EXCLUSIVE" };
-  return { paths: checkPaths(paths), mode, waitMs, ttlMs, holdMs, marginMs, value, reentrant };
+  return { paths: checkPaths(paths), mode, waitMs, ttlMs, holdMs, marginMs, value, reentrant, link: options.link };
 }

@@ -28,6 +28,8 @@ export interface Terms {
   value?: string;
   reentrant?: boolean;
   campaign?: boolean;
+  link?: string;
+  traceparent?: string;
 }
 
 /** What can change about a grant. */

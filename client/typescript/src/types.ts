@@ -65,6 +65,8 @@ export interface LockOptions {
   of?: number;
   /** The value of the first lock while it is held. */
   value?: string | Uint8Array;
+  /** The http or https URL of your job or trace, which others see while you hold the locks. */
+  link?: string;
   /** If an enclosing grant has the locks already, share it and its terms. */
   reentrant?: boolean;
   /** Count as nested in this grant. Calls within a callback are nested in its grant anyway. */
@@ -141,6 +143,8 @@ export interface Party {
   readonly mode: string;
   /** For how long it has held the lock, or waited. */
   readonly ms: number;
+  /** The URL that a holder has given for its job, or "". */
+  readonly link: string;
   /** 0 for a waiter. */
   readonly token: bigint;
 }

@@ -13,7 +13,6 @@ import (
 	"lockstep/nodes/group/quorum"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
-	"lockstep/nodes/tracing"
 	"lockstep/transport/clocks"
 )
 
@@ -52,14 +51,12 @@ type Observer interface {
 	Expiry(late time.Duration)
 }
 
-// Deps holds the dependencies of a Tracker. All fields except Tracing and Observer are required.
+// Deps holds the dependencies of a Tracker. All fields except Observer are required.
 type Deps struct {
 	// Voters answers quorum checks.
 	Voters quorum.Voters
 	Clocks clocks.Clocks
 	Logger *slog.Logger
-	// Tracing, if not nil, records when entries were closed and answered.
-	Tracing *tracing.Recorder
 	// Observer, if not nil, is told how quickly the leaderships serve their sessions.
 	Observer Observer
 	// Changed is called after a leadership has begun or ended, and when Raft may have another leader. It must
@@ -219,7 +216,7 @@ func (o *Tracker) begin(e *engine.Engine, raft Raft, term uint64) {
 	t.lasts, t.end = context.WithCancel(context.Background())
 	t.expiries, t.load = expiry.New(0, seeds), expiry.NewLoad(o.cfg.Lengthening)
 	t.rounds = quorum.New(o.cfg.Confirm, o.node, term, o.deps.Voters, o.clocks.Mono)
-	t.proposer = propose.New(o.cfg.Propose, raft, t, term, o.clocks.Mono, o.deps.Tracing)
+	t.proposer = propose.New(o.cfg.Propose, raft, t, term, o.clocks.Mono)
 	o.current.Store(t)
 	go t.watchDeadlines()
 	o.deps.Logger.Info("leading", "term", term, "sessions", len(seeds))

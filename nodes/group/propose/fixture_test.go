@@ -107,7 +107,7 @@ func setUp(tb testing.TB, cfg propose.Config) (*propose.Proposer, *log, *tracker
 func setUpOn(tb testing.TB, cfg propose.Config, clock clockwork.Clock) (*propose.Proposer, *log, *tracker) {
 	tb.Helper()
 	l, o := &log{entries: make(chan *entry, 16)}, &tracker{}
-	p := propose.New(cfg, l, o, term, clock, nil)
+	p := propose.New(cfg, l, o, term, clock)
 	tb.Cleanup(p.Close)
 	return p, l, o
 }

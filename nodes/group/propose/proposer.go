@@ -16,7 +16,6 @@ import (
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/share"
-	"lockstep/nodes/tracing"
 )
 
 // Config limits the queue and the size of an entry.
@@ -65,6 +64,15 @@ type Caller struct {
 	// Exhausted is set if the principal has all but used up its quota. The command then waits for the entry of somebody else,
 	// until 20 ms after the previous entry at most.
 	Exhausted bool
+	// Batch, if not nil, is filled in before the command's Completion is called, unless the command was never proposed.
+	Batch *Batch
+}
+
+// Batch describes the entry that has carried a command.
+type Batch struct {
+	// Closed is when the entry was handed to Raft, on the monotonic clock.
+	Closed   time.Time
+	Commands int
 }
 
 // exhaustedDelay is how long after an entry the next one follows if all its commands are of principals that have exhausted their
@@ -107,7 +115,6 @@ type pending struct {
 	asker   context.Context //nolint:containedctx // it is the command's, not this struct's
 	command engine.Command
 	done    Completion
-	arrived time.Time // for tracing; zero if these are not recorded
 }
 
 // Proposer batches commands and keeps one entry in flight. Each entry costs every node a sync,
@@ -134,14 +141,12 @@ type Proposer struct {
 	encoded []byte // buffer for an entry, which is then copied once instead of growing in steps; only run uses it
 	stats   Stats
 	clock   clockwork.Clock
-	tracing *tracing.Recorder
 }
 
-// New starts the proposer for the leadership of the given term, on the monotonic clock. If noted is
-// non-nil, it records the timing of each entry.
-func New(cfg Config, raft Raft, tracker Tracker, term uint64, clock clockwork.Clock, noted *tracing.Recorder) *Proposer {
+// New starts the proposer for the leadership of the given term, on the monotonic clock.
+func New(cfg Config, raft Raft, tracker Tracker, term uint64, clock clockwork.Clock) *Proposer {
 	p := &Proposer{
-		cfg: cfg, raft: raft, tracker: tracker, term: term, clock: clock, tracing: noted, waiting: map[string]int{},
+		cfg: cfg, raft: raft, tracker: tracker, term: term, clock: clock, waiting: map[string]int{},
 		arrived: make(chan struct{}, 1), enough: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 	go p.run()
@@ -166,7 +171,6 @@ func (p *Proposer) SubmitOwn(command engine.Command, done Completion) error {
 }
 
 func (p *Proposer) submit(w pending, limit int64) error {
-	w.arrived = p.tracing.Now()
 	p.mu.Lock()
 	if p.closed {
 		p.mu.Unlock()
@@ -226,7 +230,6 @@ type entry struct {
 	batch       []pending
 	proposal    *raftwire.Proposal
 	lastRequest uint64
-	arrived     time.Time
 	closed      time.Time
 }
 
@@ -378,7 +381,7 @@ func (p *Proposer) propose(batch []pending, buffer *[]engine.Command) *entry {
 		fail(batch, ErrOver)
 		return nil
 	}
-	arrived, closed := batch[0].arrived, p.clock.Now()
+	closed := p.clock.Now()
 	p.last = closed
 	lastRequest := p.tracker.LastRequest()
 	commands := (*buffer)[:0]
@@ -396,7 +399,7 @@ func (p *Proposer) propose(batch []pending, buffer *[]engine.Command) *entry {
 	}
 	clear(commands)
 	*buffer = commands
-	return &entry{batch: batch, proposal: p.raft.Propose(data, origins(batch)...), lastRequest: lastRequest, arrived: arrived, closed: closed}
+	return &entry{batch: batch, proposal: p.raft.Propose(data, origins(batch)...), lastRequest: lastRequest, closed: closed}
 }
 
 // origins notes the origins of commands that few clients may give, and of those that open sessions or begin and end leases. Clients
@@ -428,9 +431,6 @@ func (p *Proposer) settle(e *entry, index uint64) {
 	if e.proposal.Term() == p.term {
 		p.tracker.Committed(lastRequest, index)
 	}
-	p.tracing.NoteAt(tracing.Arrived, index, e.arrived)
-	p.tracing.NoteAt(tracing.Closed, index, e.closed)
-	p.tracing.Note(tracing.Decided, index, index)
 	p.mu.Lock()
 	p.stats.Commands += uint64(len(e.batch))
 	p.mu.Unlock()
@@ -438,6 +438,11 @@ func (p *Proposer) settle(e *entry, index uint64) {
 
 // complete reports the results to the entry's commands.
 func (p *Proposer) complete(e *entry, response any, err error) {
+	for i := range e.batch {
+		if b := e.batch[i].Batch; b != nil {
+			*b = Batch{Closed: e.closed, Commands: len(e.batch)}
+		}
+	}
 	switch {
 	case err == nil:
 		applied := response.(*replica.Applied)

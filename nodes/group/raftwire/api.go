@@ -10,7 +10,6 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/peers"
-	"lockstep/nodes/tracing"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
@@ -62,7 +61,7 @@ type Peers interface {
 
 var _ Peers = (*peers.Manager)(nil)
 
-// Deps are the dependencies of Open. All fields except Tracing and Acknowledged are required.
+// Deps are the dependencies of Open. All fields except Acknowledged are required.
 type Deps struct {
 	// Peers must not have been started yet: Open registers its handlers.
 	Peers   Peers
@@ -70,8 +69,6 @@ type Deps struct {
 	Machine Machine
 	Clocks  clocks.Clocks
 	Logger  *slog.Logger
-	// Tracing, if not nil, records when entries were written, sent and applied.
-	Tracing *tracing.Recorder
 	// Acknowledged, if not nil, is called for each append that another node acknowledges to this
 	// leader. It gets the term and the index of a committed entry that the other node has stored.
 	Acknowledged func(node string, term, index uint64)

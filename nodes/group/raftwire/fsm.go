@@ -6,8 +6,6 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
-
-	"lockstep/nodes/tracing"
 )
 
 var (
@@ -21,7 +19,6 @@ type fsm struct {
 	machine   Machine
 	guard     *guard
 	snapshots *snapshotStore
-	tracing   *tracing.Recorder
 	applied   atomic.Uint64
 	work      replayWork
 	// agreed is called with the index of each configuration that is committed.
@@ -36,14 +33,12 @@ type applied struct {
 
 // Apply executes a committed entry.
 func (f *fsm) Apply(e *raft.Log) any {
-	f.tracing.Note(tracing.Applying, e.Index, e.Index)
 	if m, timed := f.machine.(Timed); timed {
 		m.ProposedAt(proposedAt(e.Extensions))
 	}
 	began := f.guard.clock.Now()
 	response := f.machine.Apply(e.Index, e.Term, e.Data)
 	f.work.applied(f.guard.clock.Since(began))
-	f.tracing.Note(tracing.Applied, e.Index, e.Index)
 	f.applied.Store(e.Index)
 	return applied{term: e.Term, response: response}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/nodes/peers"
-	"lockstep/nodes/tracing"
 	"lockstep/transport"
 )
 
@@ -48,12 +47,10 @@ func (t *Transport) serveRaft(ctx context.Context, in *peers.Inbound) error {
 		if err != nil {
 			return err
 		}
-		noteRequest(t.tracing, tracing.Received, request)
 		answer, err := t.dispatcher.pass(ctx, request, answers)
 		if err != nil {
 			return nil //nolint:nilerr // the sender has given up, which is not worth a line in the log
 		}
-		noteRequest(t.tracing, tracing.Answering, request)
 		frame, err = t.answer(in.Stream, frame[:0], answer)
 		if err != nil {
 			return err

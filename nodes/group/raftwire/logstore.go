@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/internal/probe"
-	"lockstep/nodes/tracing"
 	"lockstep/transport"
 )
 
@@ -22,11 +21,9 @@ var (
 // logStore wraps the store of log entries. It seals entries on write, verifies them on read, and
 // halts the process instead of returning an error.
 type logStore struct {
-	inner raft.LogStore
-	guard *guard
-	cache cache
-	// tracing may be nil.
-	tracing *tracing.Recorder
+	inner   raft.LogStore
+	guard   *guard
+	cache   cache
 	changes changes
 	// early is nil while all entries are durable.
 	early  atomic.Pointer[earlyWrite]
@@ -114,7 +111,6 @@ func (s *logStore) StoreLog(e *raft.Log) error { return s.StoreLogs([]*raft.Log{
 func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	s.sync() // rule E6
 	s.changes.stored(entries)
-	note(s.tracing, tracing.Writing, entries)
 	if s.mayReturnEarly(entries) {
 		s.writeEarly(entries)
 	} else {
@@ -151,7 +147,6 @@ func (s *logStore) write(entries []*raft.Log) {
 		probe.Reached(probe.RaftStoreFailed)
 		s.guard.failed("log store: writing %d entries: %w; the outcome is unknown until the restart", len(entries), err)
 	}
-	note(s.tracing, tracing.Written, entries)
 	s.bytes.Add(uint64(size))
 	s.cache.put(entries)
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lockstep/nodes/peers"
-	"lockstep/nodes/tracing"
 	"lockstep/transport"
 )
 
@@ -73,7 +72,6 @@ func (p *pipeline) AppendEntries(request *raft.AppendEntriesRequest, response *r
 	case <-p.life.Done():
 		return nil, context.Cause(p.life)
 	}
-	note(p.t.tracing, tracing.Sending, request.Entries)
 	p.frame = endFrame(encodeAppend(beginFrame(p.frame[:0]), request))
 	if err := write(p.out.Stream, p.frame, f.start.Add(p.t.cfg.AppendTimeout)); err != nil {
 		p.out.Stream.Reset() // so that receive fails
@@ -120,7 +118,6 @@ func (p *pipeline) await(f *appendFuture) error {
 	if err != nil {
 		return fmt.Errorf("raftwire: append to %s: %w", p.out.Node, err)
 	}
-	note(p.t.tracing, tracing.Agreed, f.request.Entries)
 	if err := p.t.decode(frame, p.out.Node, f.response); err != nil {
 		return err
 	}

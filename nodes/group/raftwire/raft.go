@@ -46,7 +46,7 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 	g := &guard{clock: deps.Clocks.Mono, deadline: cfg.WriteDeadline, halt: deps.Halt}
 	r := &Raft{
 		cfg: cfg, deps: deps,
-		fsm:       &fsm{machine: deps.Machine, guard: g, tracing: deps.Tracing, work: replayWork{due: make(chan struct{}, 1)}},
+		fsm:       &fsm{machine: deps.Machine, guard: g, work: replayWork{due: make(chan struct{}, 1)}},
 		log:       newLogStore(deps.Stores.Log, g),
 		transfers: &transfers{clock: deps.Clocks.Mono, bound: cfg.TransferBound, guard: g},
 		changes:   make(chan struct{}, 1),
@@ -54,7 +54,6 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 		stopped:   make(chan struct{}),
 		pending:   pending{ended: make(chan struct{})},
 	}
-	r.log.tracing = deps.Tracing
 	r.log.overdueAfter = cfg.HeartbeatTimeout
 	var err error
 	r.stable, err = openStable(deps.Stores.Stable, g)

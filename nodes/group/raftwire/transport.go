@@ -15,7 +15,6 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/peers"
-	"lockstep/nodes/tracing"
 	"lockstep/transport"
 )
 
@@ -30,11 +29,10 @@ var (
 // Transport carries Raft's requests over streams between nodes. Raft identifies nodes only by ID:
 // it uses the ID as the node's address.
 type Transport struct {
-	cfg     Config
-	peers   Peers
-	clock   clockwork.Clock
-	logger  *slog.Logger
-	tracing *tracing.Recorder
+	cfg    Config
+	peers  Peers
+	clock  clockwork.Clock
+	logger *slog.Logger
 	// acknowledged may be nil.
 	acknowledged func(node string, term, index uint64)
 	dispatcher   *dispatcher
@@ -54,7 +52,7 @@ type Transport struct {
 func newTransport(cfg Config, deps Deps, g *dispatcher) *Transport {
 	t := &Transport{
 		cfg: cfg, peers: deps.Peers, clock: deps.Clocks.Mono, logger: deps.Logger,
-		tracing: deps.Tracing, acknowledged: deps.Acknowledged, dispatcher: g,
+		acknowledged: deps.Acknowledged, dispatcher: g,
 	}
 	t.life, t.end = context.WithCancel(context.Background())
 	t.heartbeats = heartbeatSchedule{origin: t.clock.Now(), due: map[string]time.Time{}}
@@ -102,11 +100,9 @@ func (t *Transport) AppendEntries(
 	if err := t.peers.Await(ctx, string(id)); err != nil {
 		return fmt.Errorf("raftwire: %w", err)
 	}
-	note(t.tracing, tracing.Sending, request.Entries)
 	if err := t.pool.call(call{string(id), classAppend, t.cfg.AppendTimeout}, encode, response); err != nil {
 		return err
 	}
-	note(t.tracing, tracing.Agreed, request.Entries)
 	t.stored(string(id), request, response)
 	return nil
 }

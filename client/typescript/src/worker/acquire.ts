@@ -7,7 +7,7 @@ import type { Terms } from "../protocol.js";
 import { Claim } from "./claim.js";
 import type { Core } from "./core.js";
 import { Holding } from "./holding.js";
-import type { Json } from "./http.js";
+import { type Json, TRACEPARENT } from "./http.js";
 import { reasonOf, type Wanted } from "./link.js";
 import { nameHolders } from "./reads.js";
 import { nanoseconds, type Session } from "./session.js";
@@ -164,10 +164,11 @@ export class SessionClaim extends Claim {
   }
 
   #request(): Json {
-    const { paths, mode, waitMs, holdMs } = this.terms;
+    const { paths, mode, waitMs, holdMs, link, traceparent } = this.terms;
     const [first, ...and] = [...paths].sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b))).map((path) => ({ path, ...mode }));
     if (waitMs > 0 && waitMs < Infinity) this.holding.waitUntil = this.began + waitMs;
-    return { ...first, and, owner: this.holding.owner, waitNs: waitMs ? -1 : 0, holdNs: holdMs && nanoseconds(holdMs) };
+    const holdNs = holdMs && nanoseconds(holdMs);
+    return { ...first, and, owner: this.holding.owner, waitNs: waitMs ? -1 : 0, holdNs, link, [TRACEPARENT]: traceparent };
   }
 
   /** Shares the grants of an enclosing claim, on request. Shared locks always do: they must not queue behind a waiting writer. */

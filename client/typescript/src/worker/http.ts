@@ -13,6 +13,9 @@ import { Name } from "./names.js";
 /** A message of api/lockstep/v1. */
 export type Json = any;
 
+/** The key under which a body carries the header traceparent through its retries. JSON leaves symbols out. */
+export const TRACEPARENT = Symbol("traceparent");
+
 /** Requests share so many connections. Heartbeats and streams do not wait for them. */
 export const CONNECTIONS = 6;
 const NODE_NAME = "node.lockstep.internal";
@@ -164,10 +167,12 @@ export class Connections {
     }
   }
 
-  #request({ method, session, signal }: Exchange, media: string): ClientRequest {
+  #request({ method, body, session, signal }: Exchange, media: string): ClientRequest {
     const agent = this.#agent;
     if (!Object.values(agent.freeSockets).some((free) => free?.some((one) => !one.destroyed))) agent.options.secureContext = this.#tls();
-    const headers = { ...this.#headers, "Content-Type": `application/${media}`, ...(session && { "Lockstep-Session": session }) };
+    const headers: Record<string, string> = { ...this.#headers, "Content-Type": `application/${media}` };
+    if (session) headers["Lockstep-Session"] = session;
+    if (body[TRACEPARENT]) headers.traceparent = body[TRACEPARENT];
     return request({ ...this.#address, method: "POST", path: `/lockstep.v1.${method}`, headers, agent, signal });
   }
 }

@@ -5,7 +5,7 @@ import { left, now, span } from "../clock.js";
 import { LockLostError, UnavailableError } from "../errors.js";
 import { Claim } from "./claim.js";
 import type { Core } from "./core.js";
-import type { Json } from "./http.js";
+import { type Json, TRACEPARENT } from "./http.js";
 import { reasonOf } from "./link.js";
 
 const ENDED = ["lease_ended", "lease_unknown", "not_holder", "revoked"];
@@ -31,7 +31,8 @@ export class LeaseRequest extends Claim {
   protected async obtain(): Promise<void> {
     const { terms, core } = this;
     const [first, ...and] = terms.locks ?? terms.paths.map((path) => ({ path }));
-    const request = { ...first, and, label: core.settings.label, ttlMs: Math.round(terms.ttlMs!) };
+    const { link, traceparent } = terms;
+    const request = { ...first, and, label: core.settings.label, link, [TRACEPARENT]: traceparent, ttlMs: Math.round(terms.ttlMs!) };
     for (let tries = 1; this.wanted(); await core.link.backOff(tries++)) {
       const sent = now();
       const rest = Math.round(Math.min(Math.max(this.began + terms.waitMs - sent, 1), 2e9));

@@ -18,7 +18,7 @@ async function explanation(link: Link, path: string, limit: number, wanted: Want
   const party = (of: Json): Party => {
     const { label = "", principal = "" } = byNumber.get(of.session) ?? {};
     const ms = Math.max((lock.nowNs ?? 0) - (of.sinceNs ?? 0), 0) / 1e6;
-    return { label, principal, mode: of.mode.slice("MODE_".length).toLowerCase(), ms, token: BigInt(of.token ?? 0) };
+    return { label, principal, mode: of.mode.slice("MODE_".length).toLowerCase(), ms, token: BigInt(of.token ?? 0), link: of.link ?? "" };
   };
   return { lock, waiters: waiters as Json[], party };
 }

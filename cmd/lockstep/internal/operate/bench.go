@@ -15,25 +15,19 @@ import (
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/bench"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/latency"
 	"lockstep/internal/locate"
 	"lockstep/internal/procgroup"
 	"lockstep/internal/render"
-	"lockstep/internal/version"
 )
 
 // startTimeout bounds how long a cluster started for a measurement may take to elect a leader.
 const startTimeout = 60 * time.Second
-
-// breakdownAcquires is the number of acquires whose latency is broken down.
-const breakdownAcquires = 1000
 
 type benchFlags struct {
 	clients     []int
 	connections int
 	locks       int
 	each        bool
-	breakdown   bool
 	binary      string
 	cfg         bench.Config
 	format      *render.Format
@@ -50,10 +44,7 @@ run, and the latency of each operation. All other figures are medians over the r
 
 Each client uses a separate lock, unless --locks sets how many locks they contend for. The
 sessions share --connections connections. --each adds a row with one connection per client for
-every row that has more clients than connections.
-
-On a "lockstepd dev" cluster it then breaks down the latency of one acquire, measured with a
-single client. --breakdown=false skips that.`,
+every row that has more clients than connections.`,
 		Example: `  lockstep bench
   lockstep bench --clients 1,64 --runs 5 --duration 10s
   lockstep bench --clients 50 --locks 10 -o json
@@ -66,7 +57,6 @@ single client. --breakdown=false skips that.`,
 	flags.IntVar(&f.connections, "connections", 4, "how many connections the clients share at most")
 	flags.IntVar(&f.locks, "locks", 0, "how many locks the clients contend for; 0: one lock per client")
 	flags.BoolVar(&f.each, "each", false, "also measure with one connection per client")
-	flags.BoolVar(&f.breakdown, "breakdown", true, "break down the latency of one acquire, if the nodes are on this machine")
 	flags.IntVar(&f.cfg.Runs, "runs", f.cfg.Runs, "how many times to measure each row")
 	flags.DurationVar(&f.cfg.Duration, "duration", f.cfg.Duration, "duration of one measurement")
 	flags.DurationVar(&f.cfg.Warmup, "warmup", f.cfg.Warmup, "warm-up before each measurement, not counted")
@@ -103,48 +93,19 @@ func runBench(ctx context.Context, conn *cli.Connector, out cli.Output, f *bench
 	if err != nil {
 		return err
 	}
-	if f.breakdown {
-		m.Acquire, err = breakDown(ctx, conn, out, f.cfg.Prefix)
-		if err != nil {
-			// Report the rows that were measured even if the breakdown fails.
-			fmt.Fprintf(out.Stderr, "cannot break down the latency of an acquire: %s\n", cli.Message(err))
-		}
-	}
 	return writeMeasurement(out, *f.format, m)
 }
 
 // measurement is the complete output of bench.
 type measurement struct {
 	Rows []bench.Measurement `json:"rows"`
-	// Acquire is nil if it was not requested or could not be measured.
-	Acquire *latency.Breakdown `json:"acquire,omitempty"`
-}
-
-// breakDown breaks down the latency of acquires.
-func breakDown(ctx context.Context, conn *cli.Connector, out cli.Output, prefix string) (*latency.Breakdown, error) {
-	data := conn.Locate().DataDir
-	if data == "" {
-		return nil, errors.New("no data directory locates the cluster, so its nodes may be on other machines: use --data")
-	}
-	fmt.Fprintf(out.Stderr, "1 client, latency breakdown ...\n")
-	r, err := latency.Measure(ctx, latency.Config{
-		Data: data, Path: prefix + "/latency", Acquires: breakdownAcquires, Warmup: breakdownAcquires / 4, Agent: version.Agent("lockstep"),
-	})
-	if err != nil {
-		return nil, err
-	}
-	return &r, nil
 }
 
 func writeMeasurement(out cli.Output, format render.Format, m measurement) error {
 	if format != render.Table {
 		return render.Document(out.Stdout, format, m)
 	}
-	if err := bench.WriteTable(out.Stdout, m.Rows); err != nil || m.Acquire == nil {
-		return err
-	}
-	_, _ = fmt.Fprintln(out.Stdout)
-	return latency.WriteTable(out.Stdout, *m.Acquire)
+	return bench.WriteTable(out.Stdout, m.Rows)
 }
 
 // startCluster starts a cluster in a temporary directory and points this command to it. stop ends

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"go.opentelemetry.io/otel/propagation"
+
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/socket"
 )
@@ -34,6 +36,12 @@ func environment(lockEnv ...string) []string {
 		own := !quicGiven && strings.HasPrefix(v, quicVariable+"=") // this process has set it for itself
 		return own || lockVariable.MatchString(v)
 	}), lockEnv...)
+}
+
+// withInheritedSpan adds the span in TRACEPARENT to ctx, if it is valid. This program records no span of its own, because an
+// exporter would slow its start and its end. So the variable stays true for the command.
+func withInheritedSpan(ctx context.Context) context.Context {
+	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": os.Getenv("TRACEPARENT")})
 }
 
 // heldLocks returns the grants and the numbers of their permits, by path.

@@ -107,6 +107,9 @@ variables describe the locks that you named. lockstep refuses to use the lock of
 with --hold, --min-hold, --delay, --persistent or --kill-daemons, or if LOCKSTEP_PERMIT would be
 wrong.
 
+If TRACEPARENT names an OpenTelemetry span, nodes that export traces add the wait and the grant
+to that trace. CMD inherits the variable.
+
 CMD runs as if lockstep were not there: in the same process group, on the same terminal, with
 the same open files. Ctrl-C reaches it directly; a signal that only lockstep receives is passed
 on to it. Signals that lockstep's caller ignores stay ignored, as after nohup.
@@ -354,7 +357,7 @@ func acquire(
 		out: out, timeout: conn.Timeout, client: c, session: session, paths: lock.Paths(),
 		quiet: (f.skip || f.once.id != "") && !isInteractive(out), latest: f.latest,
 	}
-	got, err := requestLocks(ctx, out, w, lock, f)
+	got, err := requestLocks(withInheritedSpan(ctx), out, w, lock, f)
 	if err == nil && f.latest {
 		ctx, cancel := startupContext(ctx, got, f)
 		defer cancel()

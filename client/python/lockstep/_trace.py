@@ -1,0 +1,37 @@
+"""Takes part in the program's OpenTelemetry traces. A program with a span has imported the API, so this module never has to."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any
+
+from ._terms import Terms
+
+
+class AcquireSpan:
+    """Records a request for locks if the caller has a span. Entering it returns the terms with the header for the service."""
+
+    def __init__(self, terms: Terms) -> None:
+        self._terms = terms
+        self._api: Any = sys.modules.get("opentelemetry.trace")
+        self._span: Any = None
+
+    def __enter__(self) -> Terms:
+        api = self._api
+        # Another thread may still be importing the API.
+        if not hasattr(api, "get_tracer_provider") or not api.get_current_span().get_span_context().is_valid:
+            return self._terms
+        parent, attributes = api.get_current_span(), {"lockstep.path": self._terms.paths[0]}
+        span = api.get_tracer("lockstep-client").start_span("lockstep.acquire", kind=api.SpanKind.CLIENT, attributes=attributes)
+        if span is not parent and span.get_span_context().is_valid:  # without a global provider, the API makes no span
+            self._span = span
+        context = (self._span or parent).get_span_context()
+        header = f"traceparent: 00-{context.trace_id:032x}-{context.span_id:016x}-{context.trace_flags:02x}\r\n"
+        return self._terms._replace(trace_header=header)
+
+    def __exit__(self, kind: type[BaseException] | None, error: object, traceback: object) -> None:
+        if self._span is None:
+            return
+        if kind:  # not the message, which may quote the labels of others
+            self._span.set_status(self._api.Status(self._api.StatusCode.ERROR, kind.__name__))
+        self._span.end()

@@ -1,0 +1,76 @@
+package otlp
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// environment returns the value of a variable. Its methods cover the variables that the SDK does not read, or ignores silently.
+type environment func(name string) string
+
+// word returns the value of an enumeration, in which case does not matter.
+func (e environment) word(name string) string { return strings.ToLower(strings.TrimSpace(e(name))) }
+
+// nameOf returns the variable that sets an option of the exporter.
+func (e environment) nameOf(option string) string {
+	if name := "OTEL_EXPORTER_OTLP_TRACES_" + option; e.word(name) != "" {
+		return name
+	}
+	return "OTEL_EXPORTER_OTLP_" + option
+}
+
+func (e environment) disabled() bool { return e.word("OTEL_SDK_DISABLED") == "true" }
+
+// protocol returns the protocol of the exporter, or "" if traces are off.
+func (e environment) protocol() (string, error) {
+	exporter, endpoint := e.word("OTEL_TRACES_EXPORTER"), e.word(e.nameOf("ENDPOINT"))
+	protocol := cmp.Or(e.word(e.nameOf("PROTOCOL")), "http/protobuf")
+	switch {
+	case e.disabled() || exporter == "none" || exporter == "" && endpoint == "":
+		return "", nil
+	case exporter != "" && exporter != "otlp":
+		return "", fmt.Errorf("OTEL_TRACES_EXPORTER is %q: use otlp or none", exporter)
+	case !slices.Contains([]string{"http/protobuf", "http/json", "grpc"}, protocol):
+		return "", fmt.Errorf("%s is %q: use http/protobuf, http/json or grpc", e.nameOf("PROTOCOL"), protocol)
+	case endpoint == "":
+		return protocol, nil
+	}
+	switch u, err := url.Parse(endpoint); { // no message quotes it, because it may contain a password
+	case err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https":
+		return "", fmt.Errorf("%s must be a URL such as http://collector:4318", e.nameOf("ENDPOINT"))
+	case u.User != nil:
+		return "", fmt.Errorf("%s contains credentials: put them into OTEL_EXPORTER_OTLP_HEADERS", e.nameOf("ENDPOINT"))
+	}
+	return protocol, nil
+}
+
+// ignored says which variables have no effect, and why.
+func (e environment) ignored() (all []string) {
+	if e.disabled() {
+		return nil
+	}
+	for _, v := range []struct{ name, why string }{
+		{"OTEL_METRICS_EXPORTER", "scrape /metrics at admin.listen instead"},
+		{"OTEL_LOGS_EXPORTER", "lockstepd logs to standard error"},
+		{"OTEL_CONFIG_FILE", "use the other OTEL_ variables instead"},
+		{"OTEL_EXPERIMENTAL_CONFIG_FILE", "use the other OTEL_ variables instead"},
+	} {
+		if value := e.word(v.name); value != "" && value != "none" {
+			all = append(all, v.name+": "+v.why)
+		}
+	}
+	if value := e.word("OTEL_PROPAGATORS"); value != "" && !strings.Contains(value, "tracecontext") {
+		all = append(all, "OTEL_PROPAGATORS: lockstepd always reads the header traceparent, and no other")
+	}
+	for _, option := range []string{"SCHEDULE_DELAY", "EXPORT_TIMEOUT", "MAX_QUEUE_SIZE", "MAX_EXPORT_BATCH_SIZE"} {
+		name := "OTEL_BSP_" + option
+		if _, err := strconv.Atoi(e(name)); err != nil && e(name) != "" {
+			all = append(all, name+": it must be a number without a unit")
+		}
+	}
+	return all
+}

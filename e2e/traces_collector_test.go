@@ -1,0 +1,82 @@
+//go:build unix
+
+package e2e
+
+import (
+	"encoding/hex"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
+	"google.golang.org/protobuf/proto"
+
+	"lockstep/e2e/harness"
+)
+
+// confidential is a part of all secrets, values, labels and links in the tests of traces. No span may contain it.
+const confidential = "confidential"
+
+// spanCollector receives spans by OTLP over HTTP.
+type spanCollector struct {
+	url string
+	// first has the first span with each trace ID and name.
+	first sync.Map
+}
+
+func startSpanCollector(t *testing.T) *spanCollector {
+	t.Helper()
+	c := new(spanCollector)
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(r.Body)
+		if err != nil {
+			return // the test has killed the sender
+		}
+		var data otlp.TracesData
+		assert.Equal(t, "/v1/traces", r.URL.Path)
+		assert.NoError(t, proto.Unmarshal(body, &data))
+		for _, resource := range data.GetResourceSpans() {
+			for _, scope := range resource.GetScopeSpans() {
+				assert.NotContains(t, scope.String(), confidential)
+				for _, span := range scope.GetSpans() {
+					name := strings.TrimSuffix(span.GetName(), "_lease")
+					c.first.LoadOrStore(hex.EncodeToString(span.GetTraceId())+name, span)
+				}
+			}
+		}
+	}))
+	t.Cleanup(server.Close)
+	c.url = server.URL
+	return c
+}
+
+// span waits for a span. The name of a request also stands for that request with a lease.
+func (c *spanCollector) span(t *testing.T, traceID, name string) (span *otlp.Span) {
+	t.Helper()
+	harness.Eventually(t, "the span "+name, func() bool {
+		found, _ := c.first.Load(traceID + name)
+		span, _ = found.(*otlp.Span)
+		return span != nil
+	})
+	return span
+}
+
+// exportFrom lets the nodes of a cluster send their spans at an interval, in milliseconds.
+func (c *spanCollector) exportFrom(cluster *harness.Cluster, interval string) {
+	for _, n := range cluster.Nodes {
+		n.Enter = []string{"/usr/bin/env", "OTEL_EXPORTER_OTLP_ENDPOINT=" + c.url, "OTEL_BSP_SCHEDULE_DELAY=" + interval}
+	}
+}
+
+func spanAttribute(span *otlp.Span, key string) string {
+	for _, a := range span.GetAttributes() {
+		if a.GetKey() == key {
+			return a.GetValue().GetStringValue()
+		}
+	}
+	return ""
+}

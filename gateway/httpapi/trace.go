@@ -1,0 +1,21 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+
+	"lockstep/internal/tracecontext"
+)
+
+// traceContext returns the caller's span for a frame, or nil unless the request has one valid traceparent.
+func traceContext(h http.Header) []byte {
+	values := h["Traceparent"]
+	if len(values) != 1 {
+		return nil
+	}
+	ctx := propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": values[0]})
+	return tracecontext.Encode(trace.SpanContextFromContext(ctx))
+}

@@ -1,0 +1,37 @@
+// Package tracecontext encodes the identity of a span for ClientFrame.trace_context. It records nothing.
+package tracecontext
+
+import (
+	"slices"
+
+	"go.opentelemetry.io/otel/trace"
+)
+
+// The offsets of the fields that follow the trace ID.
+const (
+	spanAt  = len(trace.TraceID{})
+	flagsAt = spanAt + len(trace.SpanID{})
+)
+
+// Encode returns the trace ID, the span ID and the flags of a span, or nil if it is not valid.
+func Encode(span trace.SpanContext) []byte {
+	if !span.IsValid() {
+		return nil
+	}
+	traceID, spanID := span.TraceID(), span.SpanID()
+	return slices.Concat(traceID[:], spanID[:], []byte{byte(span.TraceFlags())})
+}
+
+// Decode is the inverse of Encode. For any other bytes, the result is not valid.
+func Decode(data []byte) trace.SpanContext {
+	if len(data) != flagsAt+1 {
+		return trace.SpanContext{}
+	}
+	span := trace.NewSpanContext(trace.SpanContextConfig{
+		TraceID: trace.TraceID(data), SpanID: trace.SpanID(data[spanAt:]), TraceFlags: trace.TraceFlags(data[flagsAt]), Remote: true,
+	})
+	if !span.IsValid() {
+		return trace.SpanContext{} // the SDK would continue a trace ID without a span ID
+	}
+	return span
+}

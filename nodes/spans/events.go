@@ -1,0 +1,98 @@
+package spans
+
+import (
+	"slices"
+	"strings"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+
+	"lockstep/engine"
+	"lockstep/engine/rights"
+	"lockstep/internal/tracecontext"
+	"lockstep/nodes/group/replica"
+)
+
+// maxBlocked is the number of waiting requests whose first blockers the Tracer remembers.
+const maxBlocked = 10_000
+
+var _ replica.Sink = (*Tracer)(nil)
+
+// Applied implements replica.Sink. It records a wait or a grant when it ends. That event says when it began, so the span survives a
+// change of leader.
+func (t *Tracer) Applied(e *engine.Engine, a *replica.Applied) {
+	if !t.leads() {
+		clear(t.blockers)
+		return
+	}
+	var freed *engine.Event     // the engine serves the queues right after it has ended a grant
+	var granted engine.WaiterID // a request has one event for each of its locks
+	for i := range a.Outcome.Events {
+		ev := &a.Outcome.Events[i]
+		if ev.Kind == engine.EventGrantEnded {
+			freed = ev
+		}
+		if ev.Further || !spanOf(ev.Source).IsSampled() {
+			continue
+		}
+		switch {
+		case ev.Kind == engine.EventQueued && len(t.blockers) < maxBlocked:
+			for _, holder := range e.SourcesInTheWay(ev.Waiter) {
+				t.link(e, ev, holder)
+			}
+		case ev.Kind == engine.EventWaitEnded:
+			t.endWait(ev, ev.Reason.String())
+		case ev.Kind == engine.EventGranted && ev.Waiter != 0 && ev.Waiter != granted:
+			granted = ev.Waiter
+			if freed != nil && asksFor(a.Outcome.Events[i:], freed.Path) {
+				t.link(e, ev, engine.Grant{Path: freed.Path, Token: freed.Token, Source: freed.Source})
+			}
+			t.endWait(ev, "granted")
+		case ev.Kind == engine.EventGrantEnded:
+			t.record("lockstepd.grant", ev, ev.Reason.String(), trace.WithAttributes(token(ev.Token)))
+		}
+	}
+}
+
+// Restored implements replica.Sink.
+func (t *Tracer) Restored(*engine.Engine) { clear(t.blockers) }
+
+func spanOf(s *engine.Source) trace.SpanContext {
+	if s == nil {
+		return trace.SpanContext{}
+	}
+	return tracecontext.Decode([]byte(s.TraceContext))
+}
+
+// asksFor reports whether the request of the first events has a lock at a path, above it or below it.
+func asksFor(events []engine.Event, path string) bool {
+	for i := 0; i < len(events) && events[i].Waiter == events[0].Waiter; i++ {
+		if own := events[i].Path; strings.HasPrefix(own+"/", path+"/") || strings.HasPrefix(path, own+"/") {
+			return true
+		}
+	}
+	return false
+}
+
+// link notes a holder for the span of a wait, unless the waiter's principal may not read that lock.
+func (t *Tracer) link(e *engine.Engine, wait *engine.Event, holder engine.Grant) {
+	span, links := spanOf(holder.Source), t.blockers[wait.Waiter]
+	known := slices.ContainsFunc(links, func(l trace.Link) bool { return l.SpanContext.Equal(span) })
+	if known || !span.IsValid() || !e.RightsOf(wait.Client.Principal).May(rights.Read, holder.Path) {
+		return
+	}
+	attributes := []attribute.KeyValue{keyPath.String(holder.Path), token(holder.Token)}
+	t.blockers[wait.Waiter] = append(links, trace.Link{SpanContext: span, Attributes: attributes})
+}
+
+func (t *Tracer) endWait(ev *engine.Event, outcome string) {
+	t.record("lockstepd.queue", ev, outcome, trace.WithLinks(t.blockers[ev.Waiter]...))
+	delete(t.blockers, ev.Waiter)
+}
+
+// record records the span that ends with an event.
+func (t *Tracer) record(name string, ev *engine.Event, outcome string, more trace.SpanStartOption) {
+	now := t.clocks.Wall()
+	attributes := trace.WithAttributes(keyPath.String(ev.Path), attribute.Stringer("lockstep.mode", ev.Mode), keyOutcome.String(outcome))
+	t.start(spanOf(ev.Source), name, now.Add(-ev.Time.Sub(ev.Since)), attributes, more).End(trace.WithTimestamp(now))
+}

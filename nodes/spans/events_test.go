@@ -1,0 +1,43 @@
+package spans_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/engine"
+	"lockstep/engine/rights"
+	"lockstep/nodes/group/replica"
+	"lockstep/nodes/spans"
+	"lockstep/transport/clocks"
+)
+
+func TestWaiterLinksOnlyToHoldersThatItMayRead(t *testing.T) {
+	for principal, links := range map[string]int{"ops": 1, "team": 0} {
+		r, e := newRecording(), engine.New(engine.DefaultConfig(1))
+		tracer := spans.New(r.provider, clocks.Steady(), func() bool { return true })
+		request := func(n uint64) engine.Request { return engine.Request{Session: 1, Incarnation: 1, Sequence: n} }
+		source := func() *engine.Source { return &engine.Source{TraceContext: string(acquireFrame(r.job(t)).GetTraceContext())} }
+		for i, command := range []engine.Command{
+			&engine.BecomeLeader{Node: "n1", Term: 1},
+			&engine.OpenSession{SecretHash: [32]byte{1}, Principal: "ops", TTL: time.Minute, Grace: 10 * time.Second},
+			&engine.SetRules{Request: request(1), Path: "/a", Hierarchy: engine.On},
+			&engine.SetACL{Request: request(2), List: rights.List{Rules: []rights.Rule{
+				{Principal: "ops", Path: "/", Verbs: rights.Admin | rights.Acquire}, {Principal: "team", Path: "/a/b", Verbs: rights.Acquire},
+			}}},
+			&engine.Acquire{Request: request(3), Owner: 1, Path: "/a", Mode: engine.Exclusive, Source: source()},
+			&engine.AcquireLease{
+				SecretHash: [32]byte{2}, Principal: principal, Path: "/a/b", Mode: engine.Exclusive, Wait: engine.WaitForever, Source: source(),
+			},
+			&engine.EndSession{Request: request(4)},
+		} {
+			outcome := e.Apply(engine.Entry{Index: uint64(i + 1), Term: 1, Batch: engine.Batch{Commands: []engine.Command{command}}})
+			refusal, _ := outcome.Results[0].(*engine.Refused)
+			require.Nil(t, refusal)
+			tracer.Applied(e, &replica.Applied{Outcome: outcome})
+		}
+		require.Len(t, r.Ended(), 2, "the grant and the wait")
+		require.Len(t, r.Ended()[1].Links(), links, principal)
+	}
+}

@@ -1,0 +1,174 @@
+package spans
+
+import (
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/trace"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/internal/tracecontext"
+	"lockstep/nodes/group/propose"
+)
+
+// A request has its own span, the batch and Raft. Each of its locks may add a queue and a grant.
+const (
+	spansPerRequest = 3
+	spansPerLock    = 2
+)
+
+// Request is the span of a command, from its arrival at the leader to its answer. Only the first outcome counts. The methods of a
+// nil Request do nothing.
+type Request struct {
+	tracer *Tracer
+	span   trace.Span
+	// began is a time of day, and arrived the same moment on the monotonic clock.
+	began, arrived time.Time
+	batch          propose.Batch
+}
+
+// Caller is the sender of a command.
+type Caller struct {
+	Principal string
+	// Relay is the node that has relayed the command, or empty.
+	Relay string
+}
+
+// Start begins the span of the command in a frame, or returns nil if it is not traced. The command may be invalid.
+//
+// If the command asks for locks, Start adds the trace context to its source, so that a later leader can continue the trace. A nil
+// Tracer does only that.
+func (t *Tracer) Start(f *lockstepv1.ClientFrame, command engine.Command, from Caller) *Request {
+	if t == nil && len(f.GetTraceContext()) == 0 {
+		return nil
+	}
+	parent, asked := tracecontext.Decode(f.GetTraceContext()), locksOf(command)
+	if t == nil || !parent.IsValid() && asked.count == 0 {
+		asked.keep(parent)
+		return nil
+	}
+	r := t.sample(parent, f, from.Principal, spansPerRequest+spansPerLock*asked.count)
+	if r != nil {
+		r.describe(from, asked.path)
+		if !parent.IsValid() {
+			parent = r.span.SpanContext()
+		}
+	}
+	asked.keep(parent.WithTraceFlags(parent.TraceFlags().WithSampled(r != nil)))
+	return r
+}
+
+// sample begins a span and charges the principal, if its budget and the sampler allow it.
+func (t *Tracer) sample(parent trace.SpanContext, f *lockstepv1.ClientFrame, principal string, cost int) *Request {
+	now := t.clocks.Mono.Now()
+	budget, needed := t.budgetOf(principal, now), cost
+	if !parent.IsValid() {
+		needed += reserve
+	}
+	if budget.Tokens(limit, now) < float64(needed) {
+		return nil
+	}
+	began := t.clocks.Wall()
+	span := t.start(parent, "lockstepd."+string(f.BodyName()), began, trace.WithSpanKind(trace.SpanKindServer))
+	if !span.IsRecording() {
+		return nil
+	}
+	budget.Take(limit, float64(cost), now)
+	return &Request{tracer: t, span: span, began: began, arrived: now}
+}
+
+func (r *Request) describe(from Caller, path string) {
+	r.span.SetAttributes(keyPrincipal.String(from.Principal))
+	if from.Relay != "" {
+		r.span.SetAttributes(attribute.String("lockstep.relay", from.Relay))
+	}
+	if engine.CheckPath(path) == nil {
+		r.span.SetAttributes(keyPath.String(path))
+	}
+}
+
+// locks describes what a command asks for. It is zero if the command is no acquire.
+type locks struct {
+	path   string
+	count  int
+	source **engine.Source
+}
+
+func locksOf(command engine.Command) locks {
+	switch c := command.(type) {
+	case *engine.Acquire:
+		return locks{c.Path, 1 + len(c.And), &c.Source}
+	case *engine.AcquireLease:
+		return locks{c.Path, 1 + len(c.And), &c.Source}
+	}
+	return locks{}
+}
+
+// keep stores a span in the command.
+func (l locks) keep(span trace.SpanContext) {
+	if l.count == 0 || !span.IsValid() {
+		return
+	}
+	if *l.source == nil {
+		*l.source = new(engine.Source)
+	}
+	(*l.source).TraceContext = string(tracecontext.Encode(span))
+}
+
+// Batch returns the place where the proposer describes the command's batch.
+func (r *Request) Batch() *propose.Batch {
+	if r == nil {
+		return nil
+	}
+	return &r.batch
+}
+
+// Decided ends the span with a result. A refusal is an outcome, not an error.
+func (r *Request) Decided(result engine.Result) {
+	if r != nil {
+		r.end(outcomeOf(result))
+	}
+}
+
+// Failed ends the span of a command that was not executed, or whose outcome is unknown.
+func (r *Request) Failed(code lockstepv1.Code) {
+	if r != nil {
+		r.span.SetStatus(codes.Error, code.String())
+		r.end("failed")
+	}
+}
+
+func (r *Request) end(outcome string) {
+	if !r.span.IsRecording() {
+		return
+	}
+	t, own := r.tracer, r.span.SpanContext()
+	now := trace.WithTimestamp(r.began.Add(t.clocks.Mono.Since(r.arrived)))
+	if r.batch.Commands > 0 {
+		closed := r.began.Add(r.batch.Closed.Sub(r.arrived))
+		size := attribute.Int("lockstep.batch.commands", r.batch.Commands)
+		t.start(own, "lockstepd.batch", r.began, trace.WithAttributes(size)).End(trace.WithTimestamp(closed))
+		t.start(own, "lockstepd.raft", closed).End(now)
+	}
+	r.span.SetAttributes(keyOutcome.String(outcome))
+	r.span.End(now)
+}
+
+func outcomeOf(result engine.Result) string {
+	switch r := result.(type) {
+	case *engine.Refused:
+		return "refused: " + r.Reason.String()
+	case *engine.Queued:
+		return "queued"
+	case *engine.Granted:
+		return "granted"
+	case *engine.Leased:
+		if r.Waiter != 0 {
+			return "queued"
+		}
+		return "granted"
+	}
+	return "done"
+}

@@ -1,0 +1,193 @@
+package spans_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	sdk "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+	"go.opentelemetry.io/otel/trace"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
+	"lockstep/client/clienttest"
+	"lockstep/engine"
+	"lockstep/internal/tracecontext"
+	"lockstep/nodes/nodestest"
+	"lockstep/nodes/spans"
+	"lockstep/transport/clocks"
+)
+
+// recording has the spans of all nodes and clients.
+type recording struct {
+	*tracetest.SpanRecorder
+	provider trace.TracerProvider
+}
+
+func newRecording(options ...sdk.TracerProviderOption) recording {
+	recorder := tracetest.NewSpanRecorder()
+	return recording{recorder, sdk.NewTracerProvider(append(options, sdk.WithSpanProcessor(recorder))...)}
+}
+
+// job begins a trace.
+func (r recording) job(t testing.TB) context.Context {
+	t.Helper()
+	ctx, _ := r.provider.Tracer("test").Start(t.Context(), "job")
+	return ctx
+}
+
+func traceOf(job context.Context) trace.TraceID { return trace.SpanContextFromContext(job).TraceID() }
+
+// only returns the one span of a trace with this name.
+func (r recording) only(t *testing.T, id trace.TraceID, name string) sdk.ReadOnlySpan {
+	t.Helper()
+	synctest.Wait()
+	found := slices.DeleteFunc(r.Ended(), func(s sdk.ReadOnlySpan) bool { return s.Name() != name || s.SpanContext().TraceID() != id })
+	require.Len(t, found, 1, name)
+	return found[0]
+}
+
+func holderOf(t *testing.T, c *client.Client, path string) client.GrantInfo {
+	t.Helper()
+	x, err := c.Explain(t.Context(), path, 1)
+	require.NoError(t, err)
+	return x.Lock.Holders[0]
+}
+
+func TestTraceAndLinkSurviveAChangeOfLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecording()
+		c := clienttest.Start(t, nodestest.Config{Tracing: r.provider, Latency: time.Millisecond})
+		observer, _ := c.Connect(t)
+		first, second := r.job(t), r.job(t)
+		held, err := c.Session(t).Lock("/b").Acquire(first)
+		require.NoError(t, err)
+		both, done := c.Session(t).Locks([]client.LockRequest{{Path: "/a"}, {Path: "/b"}}), make(chan error)
+		go func() {
+			_, err := both.Acquire(second, client.WithLink("https://ci/2"))
+			done <- err
+		}()
+		c.Sleep(time.Second)
+		c.Crash(c.Leader())
+		c.Sleep(time.Minute)
+		require.NoError(t, held.Release(first))
+		require.NoError(t, <-done)
+
+		queue := r.only(t, traceOf(second), "lockstepd.queue")
+		assert.InDelta(t, 60, queue.EndTime().Sub(queue.StartTime()).Seconds(), 5)
+		require.Len(t, queue.Links(), 1)
+		assert.Equal(t, r.only(t, traceOf(first), "lockstep.acquire").SpanContext().SpanID(), queue.Links()[0].SpanContext.SpanID())
+		assert.Contains(t, r.only(t, traceOf(first), "lockstepd.grant").Attributes(), attribute.String("lockstep.outcome", "released"))
+		raft := r.only(t, traceOf(second), "lockstepd.raft")
+		assert.Equal(t, r.only(t, traceOf(second), "lockstepd.batch").EndTime(), raft.StartTime())
+		assert.GreaterOrEqual(t, raft.EndTime().Sub(raft.StartTime()), 2*time.Millisecond)
+		assert.Equal(t, "https://ci/2", holderOf(t, observer, "/a").Link)
+		assert.Equal(t, traceOf(second).String(), holderOf(t, observer, "/a").TraceID)
+	})
+}
+
+func TestWaitThatTimesOutLinksToAHolderWithoutATraceOfItsOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecording()
+		c, _ := clienttest.Start(t, nodestest.Config{Tracing: r.provider}).Connect(t)
+		_, err := c.Acquire(t.Context(), "/a/b")
+		require.NoError(t, err)
+		job := r.job(t)
+		_, err = c.AcquireLease(job, client.LeaseRequest{Path: "/a/b"}, client.WithWait(10*time.Second))
+		require.ErrorIs(t, err, client.ErrTimeout)
+		assert.Equal(t, codes.Error, r.only(t, traceOf(job), "lockstep.acquire").Status().Code)
+		links := r.only(t, traceOf(job), "lockstepd.queue").Links()
+		require.Len(t, links, 1)
+		root := r.only(t, links[0].SpanContext.TraceID(), "lockstepd.acquire")
+		assert.Equal(t, root.SpanContext().TraceID().String(), holderOf(t, c, "/a/b").TraceID)
+	})
+}
+
+func TestNodesWithoutAProviderKeepTheTraceID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := clienttest.Start(t, nodestest.Config{}).Connect(t)
+		job := newRecording().job(t)
+		_, err := c.Acquire(job, "/a", client.WithLink("javascript:alert(1)"))
+		require.ErrorIs(t, err, client.ErrInvalid)
+		_, err = c.Acquire(job, "/a")
+		require.NoError(t, err)
+		assert.Equal(t, traceOf(job).String(), holderOf(t, c, "/a").TraceID)
+	})
+}
+
+func acquireFrame(job context.Context) *lockstepv1.ClientFrame {
+	return &lockstepv1.ClientFrame{
+		TraceContext: tracecontext.Encode(trace.SpanContextFromContext(job)), Body: new(lockstepv1.ClientFrame_Acquire),
+	}
+}
+
+func TestEachPrincipalHasABudgetOfSpans(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecording()
+		tracer := spans.New(r.provider, clocks.Steady(), nil)
+		flood := func(job context.Context, principal string) (sampled int) {
+			for range spans.PerSecond {
+				c := &engine.Acquire{Path: "/a"}
+				traced := tracer.Start(acquireFrame(job), c, spans.Caller{Principal: principal}) != nil
+				require.Equal(t, traced, c.Source != nil && tracecontext.Decode([]byte(c.Source.TraceContext)).IsSampled(), "later spans")
+				if traced {
+					sampled++
+				}
+			}
+			return sampled
+		}
+		unsampled := newRecording(sdk.WithSampler(sdk.NeverSample())).job(t)
+		assert.Zero(t, flood(unsampled, "busy"))
+		assert.Equal(t, 100, flood(t.Context(), "busy"), "the node's own traces leave half")
+		assert.Equal(t, 100, flood(r.job(t), "busy"))
+		assert.Equal(t, 200, flood(r.job(t), "other"))
+		<-clocks.Steady().Mono.After(time.Second)
+		assert.Equal(t, 200, flood(r.job(t), "busy"))
+	})
+}
+
+// untraced makes all calls that a request costs a node without a provider.
+func untraced(f *lockstepv1.ClientFrame, c engine.Command) {
+	span := (*spans.Tracer)(nil).Start(f, c, spans.Caller{})
+	span.Batch()
+	span.Decided(nil)
+}
+
+func TestOffAllocatesNothing(t *testing.T) {
+	for _, invalid := range [][]byte{nil, make([]byte, engine.TraceContextBytes), make([]byte, 1<<16)} {
+		f, c := &lockstepv1.ClientFrame{TraceContext: invalid}, new(engine.Acquire)
+		assert.Zero(t, testing.AllocsPerRun(100, func() { untraced(f, c) }))
+		assert.Nil(t, c.Source)
+	}
+}
+
+func BenchmarkOff(b *testing.B) {
+	f, c := acquireFrame(b.Context()), new(engine.Acquire)
+	b.ReportAllocs()
+	for b.Loop() {
+		untraced(f, c)
+	}
+}
+
+// BenchmarkPair measures an acquire and a release by a client and one node. With a provider, most requests exceed the budget.
+func BenchmarkPair(b *testing.B) {
+	for _, provider := range []trace.TracerProvider{nil, sdk.NewTracerProvider()} {
+		b.Run(fmt.Sprint("on=", provider != nil), func(b *testing.B) {
+			lock := clienttest.Start(b, nodestest.Config{Nodes: 1, Tracing: provider}).Session(b).Lock("/a")
+			b.ReportAllocs()
+			for b.Loop() {
+				g, err := lock.Acquire(b.Context())
+				require.NoError(b, err)
+				require.NoError(b, g.Release(b.Context()))
+			}
+		})
+	}
+}

@@ -1,0 +1,80 @@
+package spans
+
+import (
+	"context"
+	"maps"
+	"strconv"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
+
+	"lockstep/engine"
+	"lockstep/internal/ratelimit"
+	"lockstep/transport/clocks"
+)
+
+const (
+	// PerSecond is how many spans the requests of one principal may cause in a second. Further requests are not traced.
+	PerSecond = 1000
+	// reserve is the part of that budget that the node does not spend on traces that it begins itself.
+	reserve = PerSecond / 2
+	// sweepInterval is how often the budgets of idle principals are dropped.
+	sweepInterval = time.Minute
+)
+
+var limit = ratelimit.Limit{PerSecond: PerSecond, Burst: PerSecond}
+
+// Attributes of several kinds of spans. No attribute may have a secret, a value, a label or a link.
+const (
+	keyPath      = attribute.Key("lockstep.path")
+	keyPrincipal = attribute.Key("lockstep.principal")
+	keyOutcome   = attribute.Key("lockstep.outcome")
+)
+
+// Tracer records the spans of one node. Start may be called from any goroutine.
+type Tracer struct {
+	tracer trace.Tracer
+	clocks clocks.Clocks
+	leads  func() bool
+
+	mu      sync.Mutex
+	budgets map[string]*ratelimit.TokenBucket
+	swept   time.Time
+
+	// blockers has the holders that were in the way when a sampled request was queued. Only the replica's goroutine uses it.
+	blockers map[engine.WaiterID][]trace.Link
+}
+
+// New returns a Tracer, which must be subscribed to the replica. leads reports whether the node acts as leader. The provider's spans
+// must not block.
+func New(provider trace.TracerProvider, c clocks.Clocks, leads func() bool) *Tracer {
+	return &Tracer{
+		tracer: provider.Tracer("lockstep/nodes"), clocks: c, leads: leads,
+		budgets: map[string]*ratelimit.TokenBucket{}, blockers: map[engine.WaiterID][]trace.Link{},
+	}
+}
+
+func (t *Tracer) budgetOf(principal string, now time.Time) *ratelimit.TokenBucket {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if now.Sub(t.swept) >= sweepInterval {
+		maps.DeleteFunc(t.budgets, func(_ string, b *ratelimit.TokenBucket) bool { return b.Full(limit, now) })
+		t.swept = now
+	}
+	if t.budgets[principal] == nil {
+		t.budgets[principal] = new(ratelimit.TokenBucket)
+	}
+	return t.budgets[principal]
+}
+
+func (t *Tracer) start(parent trace.SpanContext, name string, at time.Time, options ...trace.SpanStartOption) trace.Span {
+	_, span := t.tracer.Start(trace.ContextWithSpanContext(context.Background(), parent), name, append(options, trace.WithTimestamp(at))...)
+	return span
+}
+
+// token is a string, because a token may need all 64 bits.
+func token(t engine.Token) attribute.KeyValue {
+	return attribute.String("lockstep.token", strconv.FormatUint(uint64(t), 10))
+}
