@@ -90,9 +90,10 @@ func TestCallersThatDoNotWaitAreCounted(t *testing.T) {
 		require.Len(t, graph.Roots, 1)
 		assert.Equal(t, x.Lock.Attempts, graph.Roots[0].Attempts)
 		blocked := leader.Blocked()
-		assert.Equal(t, "/job", blocked.GrantPath)
-		assert.InDelta(t, 30, blocked.Wait.Seconds(), 2)
-		assert.InDelta(t, 90, blocked.Grant.Seconds(), 2)
+		require.Len(t, blocked.Grants, 1)
+		assert.Equal(t, "/job", blocked.Grants[0].Path)
+		assert.InDelta(t, 30, blocked.Waits[0].Age.Seconds(), 2)
+		assert.InDelta(t, 90, blocked.Grants[0].Age.Seconds(), 2)
 
 		c.Sleep(20 * time.Second)
 		assert.Zero(t, leader.Blocked(), "nobody tries any more")

@@ -20,6 +20,9 @@ func (v *View) For(principal string) *FilteredView {
 	return &FilteredView{view: v, principal: principal, of: v.RightsOf(principal)}
 }
 
+// Unfiltered returns a FilteredView that hides nothing, for the node itself.
+func (v *View) Unfiltered() *FilteredView { return &FilteredView{view: v} }
+
 // Principal returns the principal whose view it is.
 func (s *FilteredView) Principal() string { return s.principal }
 

@@ -169,29 +169,23 @@ func (t *treeLister) holders(out *BlockingLock, b *branch) {
 	out.MoreHolders = uint32(max(total, len(grants)) - len(out.Holders))
 }
 
-// Oldest is a lock, and the log time at which a wait for it or a grant of it began. Path is "" if there is no such lock.
-type Oldest struct {
+// Begun is a lock, and the log time at which a wait for it or a grant of it began.
+type Begun struct {
 	Path  string
 	Since LogTime
 }
 
-func (o *Oldest) consider(path string, since LogTime) {
-	if o.Path == "" || since < o.Since {
-		*o = Oldest{path, since}
-	}
-}
-
-// OldestBlocked returns the oldest wait, and the oldest grant that is in the way of a request. Pollers count as requests. Below a
-// wanted lock, it compares only the first 1,000 locks.
-func (v *View) OldestBlocked(pollers []Poller) (wait, grant Oldest) {
-	s := newSurvey(&FilteredView{view: v}, pollers, func() {})
+// Blocked returns all waits, and the oldest grants that are in their way. Pollers count as waiters. Below a wanted lock, it compares
+// only the first 1,000 locks.
+func (v *View) Blocked(pollers []Poller) (waits, grants []Begun) {
+	s := newSurvey(v.Unfiltered(), pollers, func() {})
 	for _, r := range s.requests {
-		wait.consider(r.waiter.path(), r.since)
+		waits = append(waits, Begun{r.waiter.path(), r.since})
 	}
 	for _, held := range s.vertices {
 		if held.kind == vertexHeld && s.oldest(held) != nil {
-			grant.consider(held.grants.lock.path, held.since)
+			grants = append(grants, Begun{held.grants.lock.path, held.since})
 		}
 	}
-	return wait, grant
+	return waits, grants
 }

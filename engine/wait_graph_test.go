@@ -142,9 +142,9 @@ func TestPollersWeighAsWaitersWhileSomethingIsInTheirWay(t *testing.T) {
 	require.Equal(t, "/a=1[polls /a/key] /b=2[3]", sketch(g.Roots))
 	require.EqualValues(t, 1, g.TotalWaiters)
 	require.Equal(t, "/a=1[polls /a/key]", sketch(waitGraphOf(wholeView(d.e), "/a/key", pollers...).Roots))
-	wait, grant := d.e.View().OldestBlocked(pollers)
-	require.Equal(t, Oldest{"/a/key", d.now - 5}, wait)
-	require.Equal(t, Oldest{"/a", d.now - LogTime(2*time.Second)}, grant)
+	waits, grants := d.e.View().Blocked(pollers)
+	require.ElementsMatch(t, []Begun{{"/a/key", d.now - 5}, {"/b", d.now}}, waits)
+	require.Contains(t, grants, Begun{"/a", d.now - LogTime(2*time.Second)})
 }
 
 func TestWaitGraphIsBoundedAndCountsTheRest(t *testing.T) {

@@ -3,6 +3,7 @@ package nodes
 import (
 	"time"
 
+	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
@@ -78,8 +79,11 @@ func (n *Node) Lag() serve.Lag {
 	return n.server.Lag()
 }
 
-// Blocked returns the ages of the oldest wait, and of the oldest grant that somebody waits or polls for; see serve.Server.Blocked.
+// Blocked returns the ages of the waits, and of the grants that somebody waits or polls for; see serve.Server.Blocked.
 func (n *Node) Blocked() serve.Blocked { return n.server.Blocked() }
+
+// WaitGraph returns who waits for whom; see serve.Server.WaitGraph.
+func (n *Node) WaitGraph() *lockstepv1.WaitGraph { return n.server.WaitGraph() }
 
 // Replica returns the node's state, for bug reports and test oracles.
 func (n *Node) Replica() *replica.Replica { return n.replica }

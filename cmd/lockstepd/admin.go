@@ -12,7 +12,6 @@ import (
 	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/cmd/lockstepd/internal/metrics"
 	"lockstep/internal/settings"
-	"lockstep/internal/version"
 	"lockstep/nodes"
 	"lockstep/nodes/admin"
 	"lockstep/nodes/disk"
@@ -68,7 +67,7 @@ func adminPair(s *settings.Settings) (*adminserver.Pair, error) {
 	return own, nil
 }
 
-// adminDeps holds what the admin HTTP server reports on.
+// adminDeps holds what the admin HTTP server and bug reports describe.
 type adminDeps struct {
 	node      *nodes.Node
 	measured  *metrics.Metrics
@@ -82,11 +81,7 @@ type adminDeps struct {
 func adminHandler(s *settings.Settings, d adminDeps) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", admin.Handler(d.node))
-	mux.Handle("GET /metrics", d.measured.Handler(metrics.Deps{
-		Node: s.Node, Cluster: s.Cluster, Version: version.String(),
-		Stats: d.node.Stats, Ready: d.node.Ready, DiskFree: d.directory.Free, Certificates: d.certificates,
-		Lag: d.node.Lag, RefusedCertificates: d.gate.RefusedCertificates,
-	}))
+	mux.Handle("GET /metrics", d.measured.Handler())
 	if s.Admin.Pprof {
 		one := make(chan struct{}, 1)
 		handle := func(path string, h http.HandlerFunc) { mux.Handle(path, oneAtATime(one, h)) }

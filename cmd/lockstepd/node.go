@@ -20,6 +20,7 @@ import (
 	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/cmd/lockstepd/internal/metrics"
 	"lockstep/cmd/lockstepd/internal/otlp"
+	"lockstep/cmd/lockstepd/internal/report"
 	"lockstep/engine"
 	"lockstep/gateway/httpapi"
 	"lockstep/internal/backups"
@@ -39,7 +40,9 @@ import (
 )
 
 // runNode creates a node from its settings and runs it until ctx ends.
-func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, stderr io.Writer) (err error) {
+func runNode(ctx context.Context, loaded *settings.Loaded, stderr io.Writer) (err error) {
+	s, recentLog := &loaded.Settings, new(report.Log)
+	logger := newLogger(s, io.MultiWriter(recentLog, stderr))
 	identity, err := newIdentity(s, logger)
 	if err != nil {
 		return err
@@ -96,13 +99,15 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	if err != nil {
 		return err
 	}
-	measured, stores := metrics.New(), directory.Stores()
+	measured, stores := metrics.New(s.Alerts.Ignore...), directory.Stores()
 	stores.Log = measured.Log(stores.Log)
+	var reporter *report.Reporter
 	node, err := nodes.New(cfg, nodes.Deps{
 		Network: network, Stores: stores, Clocks: clocks, Rand: system.Rand(), Logger: logger, Tracing: tracing,
 		Applied: seen, Observer: measured, Audit: records,
 		Certificates: func() *lockstepv1.Certificates { return certificateReport(identity.Current(), gate) },
 		DiskFree:     directory.Free,
+		Report:       func(w io.Writer) error { return reporter.Write(w) },
 		Halt: func(reason error) {
 			halt(stderr, s.Node, reason, haltCode(reason, free(directory), s.Disk.SegmentSize))
 		},
@@ -110,15 +115,19 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	if err != nil {
 		return &codedError{exits.Config, err}
 	}
+	watched := adminDeps{node: node, measured: measured, directory: directory, identity: identity, own: own, gate: gate}
+	reporter, err = monitor(loaded, watched, recentLog, logger)
+	if err != nil {
+		return err
+	}
+	go reporter.Run(following)
 	tuneGC()
 	api := httpapi.New(httpapi.Config{Origins: s.HTTP.Origins}, node, clocks.Mono, logger)
 	defer api.Close()
 	gate.SetGateway(func(v *secure.GatewayConn) { api.Serve(v) })
 	if ports.admin != nil {
 		adminConfig.Access.Revoked = node.Revoked
-		server := adminserver.New(adminConfig, adminHandler(s, adminDeps{
-			node: node, measured: measured, directory: directory, identity: identity, own: own, gate: gate,
-		}), logger)
+		server := adminserver.New(adminConfig, adminHandler(s, watched), logger)
 		go server.Serve(ports.admin)
 		defer server.Close()
 	}

@@ -40,7 +40,7 @@ flag. Flags override the file. Relative paths in the file are relative to its di
 			if checkOnly {
 				return check(stdout, loaded)
 			}
-			return serve(cmd.Context(), &loaded.Settings, stderr)
+			return serve(cmd.Context(), loaded, stderr)
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", "", "configuration file in YAML")
@@ -76,7 +76,7 @@ func newLogger(s *settings.Settings, w io.Writer) *slog.Logger {
 }
 
 // serve runs the node until a signal stops it.
-func serve(parent context.Context, s *settings.Settings, stderr io.Writer) error {
+func serve(parent context.Context, loaded *settings.Loaded, stderr io.Writer) error {
 	ctx, hurry, release := stopping(parent)
 	defer release()
 	defer reapOrphans()()
@@ -85,5 +85,5 @@ func serve(parent context.Context, s *settings.Settings, stderr io.Writer) error
 		fmt.Fprintln(stderr, "lockstepd: stopped at once; no acknowledged data is lost")
 		os.Exit(int(exits.Failure))
 	}()
-	return runNode(ctx, s, newLogger(s, stderr), stderr)
+	return runNode(ctx, loaded, stderr)
 }

@@ -37,9 +37,9 @@ var errorClasses = []errorClass{
 	{[]string{"NOAUTH", "WRONGPASS"}, "unauthenticated", serve.OutcomeDenied},
 	{[]string{"NOPERM"}, "forbidden", serve.OutcomeDenied},
 	{[]string{errInDoubt.Error()}, "unavailable", serve.OutcomeFailed},
-	{[]string{"TRYAGAIN", "quota", "max number of clients"}, "limited", serve.OutcomeLimited},
+	{[]string{"TRYAGAIN", "the quota", "the limit", "max number of clients"}, "limited", serve.OutcomeLimited},
 	{[]string{"LOADING"}, "unavailable", serve.OutcomeFailed},
-	{[]string{"another protocol", "the key has expired"}, "conflict", serve.OutcomeRefused},
+	{[]string{"another protocol", "the key has expired", "being revoked"}, "conflict", serve.OutcomeRefused},
 	{[]string{onlyLocks}, "unsupported", serve.OutcomeInvalid},
 	{[]string{""}, "invalid", serve.OutcomeInvalid},
 }

@@ -50,6 +50,8 @@ func options(s *Settings) *pflag.FlagSet {
 		"names of the admin HTTP server besides localhost, such as those of a proxy; without TLS it refuses requests for others")
 	f.VarPF((*boolean)(&s.Admin.Pprof), "admin-pprof", "",
 		"serve profiles under /debug/pprof/ on the admin HTTP server").NoOptDefVal = "true"
+	f.Var((*paths)(&s.Alerts.Ignore), "alerts-ignore",
+		"paths at and below which long waits and expired leases are normal, and raise no alert; a * at the end stands for any text")
 	f.Var((*level)(&s.Log.Level), "log-level", "debug, info, warn or error")
 	f.Var(&choice{&s.Log.Format, []string{FormatText, FormatJSON}}, "log-format", "text or json")
 	f.StringVar(&s.Audit.Directory, "audit-directory", s.Audit.Directory,

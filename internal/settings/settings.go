@@ -28,6 +28,7 @@ type Settings struct {
 	HTTP      struct{ Origins []string }
 	Redis     Redis
 	Admin     Admin
+	Alerts    struct{ Ignore []string }
 	Log       struct {
 		Level  slog.Level
 		Format string
@@ -99,6 +100,7 @@ func Default() Settings {
 	node, files := nodes.DefaultConfig(), disk.DefaultConfig()
 	s := Settings{Cluster: "lockstep", Listen: "127.0.0.1:7411", Admin: Admin{Listen: "127.0.0.1:7421"}, Raft: node.Config}
 	s.Transport, s.Redis.Databases = transport.Auto, 16
+	s.Alerts.Ignore = []string{"/elections", "/rates"}
 	s.Log.Level, s.Log.Format = slog.LevelInfo, FormatText
 	s.Audit.Size, s.Audit.Keep = 256<<20, 90*24*time.Hour
 	s.Disk.MinFree, s.Disk.SegmentSize = Bytes(files.MinFree), Bytes(files.SegmentSize)

@@ -191,3 +191,17 @@ func (v *principals) Set(s string) error {
 }
 func (v *principals) String() string { return strings.Join(*v, ",") }
 func (v *principals) Type() string   { return "name,..." }
+
+// paths is a list of lock paths, each of which may end in a *.
+type paths []string
+
+func (v *paths) Set(s string) error {
+	var read principals
+	if read.Set(s) != nil || slices.ContainsFunc(read, func(path string) bool { return path[0] != '/' }) {
+		return errors.New("write paths as /elections,/redis/0/leader:*")
+	}
+	*v = paths(read)
+	return nil
+}
+func (v *paths) String() string { return strings.Join(*v, ",") }
+func (v *paths) Type() string   { return "path,..." }

@@ -3,9 +3,11 @@ package serve
 import (
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/wire"
 	"lockstep/transport"
@@ -42,4 +44,28 @@ func (s *Server) sendReport(w io.Writer, client *transport.Peer) error {
 		Principal: client.Principal, Host: client.Address, Address: client.Address, Credential: client.Serial,
 	})
 	return s.report(w)
+}
+
+// WaitGraph returns who waits for whom in this node's state, for its report. It ignores rights, and needs no quorum.
+func (s *Server) WaitGraph() *lockstepv1.WaitGraph {
+	view := s.replica.View().Unfiltered()
+	query := engine.WaitQuery{Prefix: "/", Limit: maxTrees, Now: view.Time(), Step: func() {}}
+	if leadership := s.tracker.Current(); leadership != nil {
+		query.Now = max(query.Now, leadership.Now())
+		query.Pollers = s.attempts.Pollers(query.Now)
+	}
+	graph := view.WaitGraph(query)
+	out := wire.WaitGraph(&graph)
+	out.Info = &lockstepv1.ReadInfo{Node: s.id.Node, NowNs: uint64(query.Now)}
+	var blockers []engine.SessionID
+	for _, root := range graph.Roots {
+		for _, holder := range root.Holders {
+			blockers = append(blockers, holder.Session)
+		}
+	}
+	slices.Sort(blockers)
+	for _, session := range view.SessionsAt(slices.Compact(blockers)) {
+		out.Sessions = append(out.Sessions, wire.Session(&session))
+	}
+	return out
 }

@@ -46,12 +46,14 @@ func (q *request) completeTrees(
 
 // Blocked says for how long locks have been blocked. Callers that poll count as waiters while they keep trying.
 type Blocked struct {
-	// Wait is the age of the oldest wait, and WaitPath the lock that it is for. They are zero if nobody waits.
-	Wait     time.Duration
-	WaitPath string
-	// Grant is the age of the oldest grant that is in the way of a waiter, and GrantPath its lock. They are zero without such a grant.
-	Grant     time.Duration
-	GrantPath string
+	// Waits has all waits, and Grants the oldest grants that are in their way.
+	Waits, Grants []Aged
+}
+
+// Aged is a wait for a lock, or a grant of it.
+type Aged struct {
+	Path string
+	Age  time.Duration
 }
 
 // Blocked returns the zero value unless this node is the leader. It ignores rights. Its cost follows the waiters, and it does not
@@ -68,12 +70,12 @@ func (s *Server) Blocked() Blocked {
 	if waiters == 0 && len(pollers) == 0 {
 		return Blocked{} // a view would make the engine copy records
 	}
-	age := func(o engine.Oldest) time.Duration {
-		if o.Path == "" {
-			return 0
+	aged := func(all []engine.Begun) (ages []Aged) {
+		for _, b := range all {
+			ages = append(ages, Aged{b.Path, max(now.Sub(b.Since), 0)})
 		}
-		return max(now.Sub(o.Since), 0)
+		return ages
 	}
-	wait, grant := s.replica.View().OldestBlocked(pollers)
-	return Blocked{Wait: age(wait), WaitPath: wait.Path, Grant: age(grant), GrantPath: grant.Path}
+	waits, grants := s.replica.View().Blocked(pollers)
+	return Blocked{Waits: aged(waits), Grants: aged(grants)}
 }

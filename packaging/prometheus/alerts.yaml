@@ -1,5 +1,6 @@
 # Alert rules for Prometheus. They expect the job name lockstep, as in prometheus.yaml. docs/repair.md
 # says what to do about each alert. Check the rules with: promtool test rules alerts_test.yaml
+# Each node also evaluates the rules with the annotation "report", as they are shipped, and saves a bug report when one begins to fire.
 groups:
   - name: lockstep
     rules:
@@ -35,6 +36,7 @@ groups:
           summary: '{{ $labels.job }} has a split brain: {{ $labels.kind }}'
           description: 'Nodes do not share one history, so two clients may get the same lock. lockstep status names the nodes.'
           runbook: docs/repair.md#alerts
+          report: lockstep report
       - alert: LockstepNodeNotReady
         expr: lockstep_ready == 0
         for: 2m
@@ -44,6 +46,7 @@ groups:
           summary: '{{ $labels.instance }} cannot serve clients'
           description: 'The node is running, but knows no leader or does not take part in its cluster.'
           runbook: docs/repair.md#alerts
+          report: lockstep report
       - alert: LockstepLeaderChanges
         expr: sum by (job) (increase(lockstep_leaderships_total[15m])) > 3
         labels:
@@ -61,15 +64,19 @@ groups:
           summary: '{{ $labels.instance }} has no connection to {{ $labels.peer }}'
           description: 'The cluster tolerates the loss of fewer nodes than it should.'
           runbook: docs/repair.md#alerts
+          report: lockstep report
       - alert: LockstepNodeBehind
-        expr: max by (job) (lockstep_raft_commit_index) - on (job) group_right () lockstep_raft_applied_index > 10000
+        expr: |
+          lockstep_lag_entries > 10000
+          or lockstep_lag_seconds > 30
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} is {{ $value | printf "%.0f" }} log entries behind'
-          description: 'The node cannot keep up, or was down for a long time. Do not restart another node meanwhile.'
+          summary: '{{ $labels.instance }} is behind the leader'
+          description: 'The node cannot keep up, is cut off, or was down for a long time. Do not restart another node meanwhile.'
           runbook: docs/repair.md#alerts
+          report: lockstep report
       - alert: LockstepSlowHeartbeats
         expr: histogram_quantile(0.99, sum by (job, le) (rate(lockstep_heartbeat_duration_seconds_bucket[5m]))) > 0.25
         for: 5m
@@ -79,6 +86,7 @@ groups:
           summary: 'The leader of {{ $labels.job }} needs {{ $value | humanizeDuration }} for heartbeats'
           description: 'The leader is overloaded. It lengthens TTLs, and locks of dead clients are freed later.'
           runbook: docs/repair.md#alerts
+          report: lockstep report
       - alert: LockstepSlowDisk
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(lockstep_log_write_duration_seconds_bucket[5m]))) > 0.1
         for: 5m
@@ -88,6 +96,7 @@ groups:
           summary: 'The disk of {{ $labels.instance }} needs {{ $value | humanizeDuration }} for a write'
           description: 'Every lock operation waits for the disks of a majority. At raft.write-deadline the node halts.'
           runbook: docs/repair.md#alerts
+          report: lockstep report
       - alert: LockstepDiskStalls
         expr: lockstep_disk_slow_write_seconds > 1
         labels:
@@ -96,6 +105,7 @@ groups:
           summary: 'The disk of {{ $labels.instance }} has stalled for {{ $value | humanizeDuration }}'
           description: 'A leader with such a disk resigns if the others are quicker. At raft.write-deadline the node halts.'
           runbook: docs/repair.md#alerts
+          report: lockstep report
       - alert: LockstepDiskFull
         expr: lockstep_disk_free_bytes < 1e9
         for: 1m
@@ -105,6 +115,7 @@ groups:
           summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left'
           description: 'The node halts when the disk is full.'
           runbook: docs/repair.md#alerts
+          report: lockstep report
       - alert: LockstepDiskFillsUp
         expr: predict_linear(lockstep_disk_free_bytes[6h], 3 * 86400) < 0
         for: 1h
@@ -132,6 +143,15 @@ groups:
           summary: 'The certificate "{{ $labels.certificate }}" of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
           description: 'After that, the node can open no connections, and others refuse it.'
           runbook: docs/repair.md#alerts
+      - alert: LockstepPasswordExpires
+        expr: min by (job, password_id) (lockstep_password_expiry_timestamp_seconds) - time() < 7 * 86400
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The password {{ $labels.password_id }} of {{ $labels.job }} expires in {{ $value | humanizeDuration }}'
+          description: 'After that, its callers get no locks. lockstep passwords says whose it is.'
+          runbook: docs/repair.md#alerts
       - alert: LockstepNoBackup
         expr: time() - lockstep_last_backup_timestamp_seconds > 2 * lockstep_backup_interval_seconds
         for: 15m
@@ -148,6 +168,66 @@ groups:
         annotations:
           summary: '{{ $value | printf "%.0f" }} sessions of {{ $labels.job }} expired in 10 minutes'
           description: 'Clients die, or lose their connection for longer than their TTL. Their locks went to others.'
+          runbook: docs/repair.md#alerts
+      # The option alerts.ignore of the nodes keeps elections and the like out of the next three.
+      - alert: LockstepLockStuck
+        expr: max by (job, lock_namespace) (lockstep_oldest_blocking_grant_seconds) > 600
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A lock in {{ $labels.lock_namespace }} has been held for {{ $value | humanizeDuration }}, and others want it'
+          description: 'Its holder may hang. lockstep top shows the lock, and lockstep explain its holder.'
+          runbook: docs/repair.md#alerts
+          report: lockstep report
+      - alert: LockstepLongWait
+        expr: max by (job, lock_namespace) (lockstep_oldest_wait_seconds) > 1800
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A request for a lock in {{ $labels.lock_namespace }} has waited for {{ $value | humanizeDuration }}'
+          description: 'A holder is stuck, the queue is too long, or other requests keep overtaking this one.'
+          runbook: docs/repair.md#alerts
+          report: lockstep report
+      - alert: LockstepLeasesRunOut
+        expr: sum by (job, lock_namespace) (increase(lockstep_leases_expired_total[10m])) > 10
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value | printf "%.0f" }} leases in {{ $labels.lock_namespace }} ran out in 10 minutes'
+          description: 'Holders die, or work for longer than their TTL. They may still act while others have their locks.'
+          runbook: docs/repair.md#alerts
+      - alert: LockstepRequestsFail
+        expr: |
+          sum by (job, instance, protocol) (rate(lockstep_requests_total{outcome=~"failed|limited"}[2m]))
+            / sum by (job, instance, protocol) (rate(lockstep_requests_total[2m])) > 0.05
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the {{ $labels.protocol }} requests at {{ $labels.instance }} fail'
+          description: 'The node reaches no leader, or clients exceed a quota or a limit.'
+          runbook: docs/repair.md#alerts
+      # The next two wait for longer than their window, so that one typing error does not fire them.
+      - alert: LockstepLoginsFail
+        expr: sum by (job, protocol) (increase(lockstep_failed_logins_total[10m])) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Log-ins at {{ $labels.job }} keep failing ({{ $labels.protocol }})'
+          description: 'A client has wrong, expired or revoked credentials, or somebody guesses. The log of the nodes has its address.'
+          runbook: docs/repair.md#alerts
+      - alert: LockstepRedisCommandsRefused
+        expr: |
+          sum by (job, reason) (increase(lockstep_redis_errors_total{reason=~"unknown_command|unsupported|invalid|forbidden"}[10m])) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }} keeps refusing Redis commands: {{ $labels.reason }}'
+          description: 'Libraries may take the error for a busy lock, so that a job never runs. The log of the nodes names the command.'
           runbook: docs/repair.md#alerts
       - alert: LockstepWaitsTimeOut
         expr: |
@@ -169,6 +249,7 @@ groups:
           summary: '{{ $value | printf "%.0f" }} requests wait for locks of {{ $labels.job }}'
           description: 'A holder may be stuck, or many clients contend for few locks.'
           runbook: docs/repair.md#alerts
+          report: lockstep report
       - alert: LockstepRejectedTokens
         expr: sum by (job, command) (increase(lockstep_rejected_tokens_total[10m])) > 10
         labels:
@@ -188,6 +269,7 @@ groups:
           summary: '{{ $labels.job }} is close to a limit'
           description: 'At 100,000 sessions or 2,000,000 locks, the service refuses new ones.'
           runbook: docs/repair.md#alerts
+          report: lockstep report
       - alert: LockstepFewFileDescriptors
         expr: process_open_fds{job="lockstep"} / process_max_fds{job="lockstep"} > 0.8
         for: 5m
@@ -205,3 +287,4 @@ groups:
           summary: '{{ $labels.instance }} could not answer a request because of a bug'
           description: 'The node kept running. Its log has the details: please report them.'
           runbook: docs/repair.md#alerts
+          report: lockstep report

@@ -19,10 +19,24 @@ tests:
         values: 1x1494 2x5
       - series: 'lockstep_peer_connected{job="lockstep",instance="n1",peer="n2"}'
         values: 1x1500
-      - series: 'lockstep_raft_commit_index{job="lockstep",instance="n1"}'
-        values: 2000+5000x1500
-      - series: 'lockstep_raft_applied_index{job="lockstep",instance="n2"}'
-        values: 0+5000x1500
+      - series: 'lockstep_lag_entries{job="lockstep",instance="n1"}'
+        values: 2000x1500
+      - series: 'lockstep_lag_seconds{job="lockstep",instance="n1"}'
+        values: 1x1500
+      - series: 'lockstep_oldest_blocking_grant_seconds{job="lockstep",instance="n1",lock_namespace="/a"}'
+        values: 300x1500
+      - series: 'lockstep_oldest_wait_seconds{job="lockstep",instance="n1",lock_namespace="/a"}'
+        values: 900x1500
+      - series: 'lockstep_leases_expired_total{job="lockstep",instance="n1",lock_namespace="/a"}'
+        values: 0+0.5x1500
+      - series: 'lockstep_password_expiry_timestamp_seconds{job="lockstep",instance="n1",password_id="3f9a0c51d27e"}'
+        values: 2592000x1500
+      - series: 'lockstep_requests_total{job="lockstep",instance="n1",protocol="http",outcome="refused"}'
+        values: 0+100x1500
+      - series: 'lockstep_requests_total{job="lockstep",instance="n1",protocol="http",outcome="failed"}'
+        values: 0+1x1500
+      - series: 'lockstep_redis_errors_total{job="lockstep",instance="n1",reason="unknown_subcommand"}'
+        values: 0+100x1500
       - series: 'lockstep_heartbeat_duration_seconds_bucket{job="lockstep",instance="n1",le="0.0256"}'
         values: 0+60x1500
       - series: 'lockstep_heartbeat_duration_seconds_bucket{job="lockstep",instance="n1",le="+Inf"}'
@@ -73,10 +87,12 @@ tests:
         values: 1x9 0x0
       - series: 'lockstep_peer_connected{job="lockstep",instance="n1",peer="n2"}'
         values: 1x9 0x0
-      - series: 'lockstep_raft_commit_index{job="lockstep",instance="n1"}'
-        values: 100x9 50000x0
-      - series: 'lockstep_raft_applied_index{job="lockstep",instance="n1"}'
-        values: 100x10
+      - series: 'lockstep_lag_entries{job="lockstep",instance="n1"}'
+        values: 0x9 50000x0
+      - series: 'lockstep_oldest_blocking_grant_seconds{job="lockstep",instance="n1",lock_namespace="/a"}'
+        values: 0x9 7200x0
+      - series: 'lockstep_requests_total{job="lockstep",instance="n1",protocol="http",outcome="failed"}'
+        values: 0x9 1000x0
       - series: 'lockstep_heartbeat_duration_seconds_bucket{job="lockstep",instance="n1",le="0.1024"}'
         values: 0+10x10
       - series: 'lockstep_heartbeat_duration_seconds_bucket{job="lockstep",instance="n1",le="1.6384"}'
@@ -200,10 +216,8 @@ tests:
   - name: a node is behind
     interval: 1m
     input_series:
-      - series: 'lockstep_raft_commit_index{job="lockstep",instance="n1"}'
+      - series: 'lockstep_lag_entries{job="lockstep",instance="n2"}'
         values: 50000x20
-      - series: 'lockstep_raft_applied_index{job="lockstep",instance="n2"}'
-        values: 100x20
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
@@ -433,4 +447,110 @@ tests:
         eval_time: 15m
         exp_samples:
           - labels: '{alertname="LockstepBug"}'
+            value: 1
+  - name: a node is cut off, and knows of no entry that it lacks
+    interval: 1m
+    input_series:
+      - series: 'lockstep_lag_entries{job="lockstep",instance="n1"}'
+        values: 0x20
+      - series: 'lockstep_lag_seconds{job="lockstep",instance="n1"}'
+        values: 0+60x20
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - labels: '{alertname="LockstepNodeBehind"}'
+            value: 1
+  - name: a lock is stuck, and the leader changes
+    interval: 1m
+    input_series:
+      - series: 'lockstep_oldest_blocking_grant_seconds{job="lockstep",instance="n1",lock_namespace="/a"}'
+        values: 0+60x11 0x5
+      - series: 'lockstep_oldest_blocking_grant_seconds{job="lockstep",instance="n2",lock_namespace="/a"}'
+        values: 0x11 720+60x5
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 13m
+        exp_samples:
+          - labels: '{alertname="LockstepLockStuck"}'
+            value: 1
+  - name: a request starves while the lock changes hands
+    interval: 1m
+    input_series:
+      - series: 'lockstep_oldest_blocking_grant_seconds{job="lockstep",instance="n1",lock_namespace="/a"}'
+        values: 5x40
+      - series: 'lockstep_oldest_wait_seconds{job="lockstep",instance="n1",lock_namespace="/a"}'
+        values: 0+60x40
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - labels: '{alertname="LockstepLongWait"}'
+            value: 1
+  - name: leases run out
+    interval: 1m
+    input_series:
+      - series: 'lockstep_leases_expired_total{job="lockstep",instance="n1",lock_namespace="/a"}'
+        values: 0+2x20
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="LockstepLeasesRunOut"}'
+            value: 1
+  - name: one protocol fails while a busier one works
+    interval: 1m
+    input_series:
+      - series: 'lockstep_requests_total{job="lockstep",instance="n1",protocol="redis",outcome="failed"}'
+        values: 0+10x20
+      - series: 'lockstep_requests_total{job="lockstep",instance="n1",protocol="native",outcome="ok"}'
+        values: 0+10000x20
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - labels: '{alertname="LockstepRequestsFail"}'
+            value: 1
+  - name: a job has a wrong password
+    interval: 1m
+    input_series:
+      - series: 'lockstep_failed_logins_total{job="lockstep",instance="n1",protocol="http"}'
+        values: 0x4 1x4 2x4 3x4 4x4 5x4
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - labels: '{alertname="LockstepLoginsFail"}'
+            value: 1
+  - name: a library needs an unknown command
+    interval: 1m
+    input_series:
+      - series: 'lockstep_redis_errors_total{job="lockstep",instance="n1",reason="unknown_command"}'
+        values: 0+1x30
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - labels: '{alertname="LockstepRedisCommandsRefused"}'
+            value: 1
+  - name: somebody mistypes a password and a command
+    interval: 1m
+    input_series:
+      - series: 'lockstep_failed_logins_total{job="lockstep",instance="n1",protocol="redis"}'
+        values: 0x19 3x10
+      - series: 'lockstep_redis_errors_total{job="lockstep",instance="n1",reason="unknown_command"}'
+        values: 0x19 3x10
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+  - name: a password expires in five days
+    interval: 1m
+    input_series:
+      - series: 'lockstep_password_expiry_timestamp_seconds{job="lockstep",instance="n1",password_id="3f9a0c51d27e"}'
+        values: 432000x80
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - labels: '{alertname="LockstepPasswordExpires"}'
             value: 1

@@ -15,6 +15,7 @@ func Commands(conn *cli.Connector, out cli.Output) []*cobra.Command {
 		aclCommand(conn, out),
 		passwordsCommand(conn, out),
 		backupCommand(conn, out),
+		reportCommand(conn, out),
 		benchCommand(conn, out),
 	}
 }

@@ -1,3 +1,3 @@
 // Package metrics measures a node for Prometheus. It counts what the node does as leader, and reads the
-// node's counters when it is scraped. A scrape never walks locks or sessions, and never waits for the disk.
+// node's counters when it is scraped. A scrape walks only the waiters and what blocks them, and never waits for the disk.
 package metrics

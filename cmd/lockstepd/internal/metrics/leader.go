@@ -24,6 +24,9 @@ type leaderMetrics struct {
 	events                     map[engine.EventKind]prometheus.Counter
 	acquired, held, queued     *prometheus.HistogramVec
 	waitsFailed, grantsEnded   *prometheus.CounterVec
+	leasesExpired              *prometheus.CounterVec
+	ignore                     ignored
+	labels                     *namespaceLabels
 	namespaces                 map[string]*namespace
 }
 
@@ -62,6 +65,10 @@ func newLed(m *Metrics) leaderMetrics {
 			"grants that ended, such as `released` or `session_expired`", namespaceLabel, "reason"),
 		leasesEnded: countsOf(m.counter("lockstep_lease_grants_ended_total",
 			"grants of leases that ended: `released`, `hold_ended` after the TTL, `abandoned` or `broken`", "reason"), label[engine.EndReason]),
+		leasesExpired: m.counter("lockstep_leases_expired_total",
+			"grants of leases and Redis keys whose TTL ran out, except in `alerts.ignore`", namespaceLabel),
+		ignore:     m.ignore,
+		labels:     &namespaceLabels{named: map[string]bool{}},
 		namespaces: map[string]*namespace{},
 	}
 	for _, command := range []string{"release", "convert", "set_value"} {
@@ -131,6 +138,9 @@ func (l *leaderMetrics) event(ev *engine.Event, closed, now engine.LogTime) {
 		n.grantsEnded.of(ev.Reason).Inc()
 		if ev.Client != nil && ev.Client.Lease {
 			l.leasesEnded.of(ev.Reason).Inc()
+			if ev.Reason == engine.EndHoldEnded && !l.ignore.has(ev.Path) {
+				n.leasesExpired.Inc()
+			}
 		}
 	case engine.EventWaitEnded:
 		l.namespace(ev.Path).waitsFailed.of(ev.Reason).Inc()

@@ -37,12 +37,13 @@ func BenchmarkScrape(b *testing.B) {
 		m.Led(nil,
 			&replica.Applied{Outcome: engine.Outcome{Events: []engine.Event{{Kind: engine.EventGranted, Path: "/" + string(rune('A'+i))}}}}, 0)
 	}
-	handler := m.Handler(Deps{
+	m.Attach(Deps{
 		Stats: func() nodes.Stats { return nodes.Stats{} }, Ready: func() error { return nil },
 		Lag: func() serve.Lag { return serve.Lag{} }, RefusedCertificates: func() uint64 { return 0 },
+		Blocked:  func() serve.Blocked { return serve.Blocked{} },
 		DiskFree: func() (uint64, error) { return 0, nil }, Certificates: func() []Certificate { return nil },
 	})
 	for b.Loop() {
-		handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/metrics", nil))
+		m.Handler().ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	}
 }

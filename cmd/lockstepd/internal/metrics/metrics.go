@@ -34,6 +34,8 @@ type Deps struct {
 	// Stats returns the node's counters. Ready returns nil while the node can serve clients.
 	Stats func() nodes.Stats
 	Ready func() error
+	// Blocked returns the waits and the grants in their way.
+	Blocked func() serve.Blocked
 	// Lag asks the leader how far the node is behind.
 	Lag func() serve.Lag
 	// RefusedCertificates returns how many dialers were refused for their certificates.
@@ -49,6 +51,7 @@ type Metrics struct {
 	deps      Deps
 	registry  *prometheus.Registry
 	described []Description
+	ignore    ignored
 
 	led        leaderMetrics
 	requests   *requestMetrics
@@ -61,9 +64,9 @@ type Metrics struct {
 }
 
 // New returns the metrics of a node. The node reports to them as its Observer, and its log store through
-// Log.
-func New() *Metrics {
-	m := &Metrics{registry: prometheus.NewRegistry()}
+// Log. ignore has the paths of the option alerts.ignore.
+func New(ignore ...string) *Metrics {
+	m := &Metrics{registry: prometheus.NewRegistry(), ignore: ignore}
 	m.led, m.requests = newLed(m), newRequests(m)
 	m.heartbeats = m.histogram("lockstep_heartbeat_duration_seconds",
 		"time the leader took to acknowledge a heartbeat", fast).WithLabelValues()
@@ -76,9 +79,11 @@ func New() *Metrics {
 	return m
 }
 
-// Handler serves the metrics in the formats of Prometheus. It may be called only once.
-func (m *Metrics) Handler(deps Deps) http.Handler {
-	m.deps = deps
+// Attach provides what is read at each scrape. It must be called before the first scrape, and before Samples.
+func (m *Metrics) Attach(deps Deps) { m.deps = deps }
+
+// Handler serves the metrics in the formats of Prometheus.
+func (m *Metrics) Handler() http.Handler {
 	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{
 		ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: maxConcurrentScrapes, Timeout: scrapeTimeout,
 	})

@@ -31,14 +31,14 @@ import (
 // scrape returns the value of each series.
 func scrape(t *testing.T, m *Metrics, node *nodes.Node) map[string]float64 {
 	t.Helper()
-	handler := m.Handler(Deps{
-		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Ready: node.Ready, Lag: node.Lag,
+	m.Attach(Deps{
+		Node: "n1", Cluster: "test", Version: "v1", Stats: node.Stats, Ready: node.Ready, Lag: node.Lag, Blocked: node.Blocked,
 		RefusedCertificates: func() uint64 { return 7 },
 		DiskFree:            func() (uint64, error) { return 4 << 30, nil },
 		Certificates:        func() []Certificate { return []Certificate{{"node", time.Unix(2e9, 0)}} },
 	})
 	w := httptest.NewRecorder()
-	handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	m.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	require.Equal(t, http.StatusOK, w.Code, w.Body)
 	series := map[string]float64{}
 	for line := range strings.Lines(w.Body.String()) {
@@ -155,13 +155,13 @@ func TestScrapeWithoutDisk(t *testing.T) {
 		defer c.Stop()
 		c.Leader()
 		m := New()
-		handler := m.Handler(Deps{
+		m.Attach(Deps{
 			Stats: c.Node("n1").Stats, Ready: c.Node("n1").Ready, Certificates: func() []Certificate { return nil },
-			Lag: c.Node("n1").Lag, RefusedCertificates: func() uint64 { return 0 },
+			Lag: c.Node("n1").Lag, Blocked: c.Node("n1").Blocked, RefusedCertificates: func() uint64 { return 0 },
 			DiskFree: func() (uint64, error) { return 0, errors.New("broken") },
 		})
 		w := httptest.NewRecorder()
-		handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+		m.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 		assert.Contains(t, w.Body.String(), "\nlockstep_leader 1\n")
 		assert.NotContains(t, w.Body.String(), "lockstep_disk_free_bytes")
 	})
@@ -182,6 +182,7 @@ func TestMetricsOfLeases(t *testing.T) {
 		take()
 		s := scrape(t, m, c.Node("n1"))
 		for series, want := range map[string]float64{
+			`lockstep_leases_expired_total{lock_namespace="/jobs"}`: 1,
 			`lockstep_leases`:   1,
 			`lockstep_sessions`: 0,
 			`lockstep_queue_length_count{lock_namespace="/jobs"}`:    1,
@@ -227,4 +228,25 @@ func TestOldPasswordsDoNotHideTheNextToExpire(t *testing.T) {
 	next := nextToExpire(all, now.Add(time.Minute))
 	require.Len(t, next, maxPasswords)
 	assert.Equal(t, "0", next[0].ID)
+}
+
+func TestIgnoredLocksNeitherShowNorHideOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := New("/shop/primary", "/shop/leader:*")
+		c := clienttest.Start(t, nodestest.Config{Nodes: 1, Observer: func(string) nodes.Observer { return m }})
+		caller, _ := c.Connect(t)
+		_, err := caller.AcquireLease(t.Context(), client.LeaseRequest{Path: "/shop/leader:rate", TTL: time.Second})
+		require.NoError(t, err)
+		for _, path := range []string{"/shop/primary/eu", "/shop/leader:1", "/shop/primary-key", "/shop/young"} {
+			_, err := c.Session(t).Lock(path).Acquire(t.Context())
+			require.NoError(t, err)
+			time.Sleep(20 * time.Second)
+			go c.Session(t).Lock(path).Acquire(t.Context())
+			time.Sleep(10 * time.Second)
+		}
+		s := scrape(t, m, c.Node("n1"))
+		assert.InDelta(t, 60, s[`lockstep_oldest_blocking_grant_seconds{lock_namespace="/shop"}`], 2)
+		assert.InDelta(t, 40, s[`lockstep_oldest_wait_seconds{lock_namespace="/shop"}`], 2)
+		assert.Zero(t, s[`lockstep_leases_expired_total{lock_namespace="/shop"}`])
+	})
 }

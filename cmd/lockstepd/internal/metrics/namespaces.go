@@ -2,10 +2,13 @@ package metrics
 
 import (
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lockstep/engine"
+	"lockstep/nodes/serve"
 )
 
 const (
@@ -23,20 +26,59 @@ const (
 type namespace struct {
 	acquired, held, queued   prometheus.Observer
 	grantsEnded, waitsFailed counts[engine.EndReason]
+	leasesExpired            prometheus.Counter
+}
+
+func namespaceOf(path string) string {
+	if i := strings.IndexByte(path[min(1, len(path)):], '/'); i >= 0 {
+		return path[:i+1]
+	}
+	return path
+}
+
+// namespaceLabels has the namespaces that have a label of their own. It is safe for concurrent use.
+type namespaceLabels struct {
+	mu    sync.Mutex
+	named map[string]bool
+}
+
+// of returns the label of a namespace.
+func (n *namespaceLabels) of(name string) string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.named[name] {
+		if len(n.named) >= MaxNamespaces {
+			return otherNamespaces
+		}
+		n.named[strings.Clone(name)] = true
+	}
+	return name
+}
+
+// oldest returns the highest age for each label, and 0 for the labels without any.
+func (n *namespaceLabels) oldest(all []serve.Aged, ignore ignored) map[string]time.Duration {
+	ages := map[string]time.Duration{otherNamespaces: 0}
+	n.mu.Lock()
+	for name := range n.named {
+		ages[name] = 0
+	}
+	n.mu.Unlock()
+	for _, a := range all {
+		if !ignore.has(a.Path) {
+			label := n.of(namespaceOf(a.Path))
+			ages[label] = max(ages[label], a.Age)
+		}
+	}
+	return ages
 }
 
 // namespace returns the metrics of the namespace that a path belongs to.
 func (l *leaderMetrics) namespace(path string) *namespace {
-	name := path
-	if i := strings.IndexByte(path[min(1, len(path)):], '/'); i >= 0 {
-		name = path[:i+1]
-	}
+	name := namespaceOf(path)
 	if n := l.namespaces[name]; n != nil {
 		return n
 	}
-	if len(l.namespaces) >= MaxNamespaces {
-		name = otherNamespaces
-	}
+	name = l.labels.of(name)
 	if l.namespaces[name] == nil {
 		name = strings.Clone(name)
 		l.namespaces[name] = l.newNamespace(name)
@@ -50,6 +92,7 @@ func (l *leaderMetrics) newNamespace(name string) *namespace {
 		grantsEnded: countsOf(l.grantsEnded.MustCurryWith(own), label[engine.EndReason]),
 		waitsFailed: countsOf(l.waitsFailed.MustCurryWith(own), label[engine.EndReason]),
 		acquired:    l.acquired.WithLabelValues(name), held: l.held.WithLabelValues(name), queued: l.queued.WithLabelValues(name),
+		leasesExpired: l.leasesExpired.WithLabelValues(name),
 	}
 	// Prometheus misses the first increase of a series that did not exist, and alerts need these two.
 	n.grantsEnded.of(engine.EndSessionExpired)

@@ -20,6 +20,8 @@ type reading struct {
 	stats nodes.Stats
 	ready bool
 	lag   serve.Lag
+	// waits and grants have the oldest ones by namespace.
+	waits, grants map[string]time.Duration
 	// failedLogins has a count for each value of the label.
 	failedLogins map[string]uint64
 	// free is nil if the free space is unknown, and backups if the node writes none by itself.
@@ -97,8 +99,22 @@ func (r *reading) report(metric declare) {
 		used(float64(usage.Used), kind.Label())
 		limited(float64(usage.Refused), kind.Label())
 	}
+	r.reportBlocked(metric)
 	r.reportCredentials(metric)
 	r.reportBackups(metric)
+}
+
+func (r *reading) reportBlocked(metric declare) {
+	wait := metric("lockstep_oldest_wait_seconds", Gauge,
+		"for how long the oldest request has waited or kept trying, except in `alerts.ignore`; 0 on followers", namespaceLabel)
+	for name, age := range r.waits {
+		wait(age.Seconds(), name)
+	}
+	grant := metric("lockstep_oldest_blocking_grant_seconds", Gauge,
+		"age of the oldest grant for which somebody waits or keeps trying, except in `alerts.ignore`; 0 on followers", namespaceLabel)
+	for name, age := range r.grants {
+		grant(age.Seconds(), name)
+	}
 }
 
 func (r *reading) reportCredentials(metric declare) {
@@ -160,6 +176,8 @@ func (s *snapshot) Describe(to chan<- *prometheus.Desc) {
 func (s *snapshot) Collect(to chan<- prometheus.Metric) {
 	deps := s.metrics.deps
 	r := reading{deps: deps, lag: deps.Lag(), stats: deps.Stats(), ready: deps.Ready() == nil}
+	blocked, labels := deps.Blocked(), s.metrics.led.labels
+	r.waits, r.grants = labels.oldest(blocked.Waits, s.metrics.ignore), labels.oldest(blocked.Grants, s.metrics.ignore)
 	r.failedLogins = map[string]uint64{"tls": deps.RefusedCertificates()}
 	for _, protocol := range []serve.Protocol{serve.ProtocolHTTP, serve.ProtocolRedis} {
 		r.failedLogins[protocol.String()] = s.metrics.requests.failedLogins[protocol].Load()

@@ -1,0 +1,84 @@
+package report
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+)
+
+const (
+	// maxPart bounds each file of a report, before compression.
+	maxPart = 2 << 20
+	// collectTimeout is how long a report waits for a file. A report is needed most when some part of the node hangs.
+	collectTimeout = 5 * time.Second
+)
+
+// part is one file of a report.
+type part struct {
+	name  string
+	write func(*output)
+	// running is set while write runs, which may outlast its report.
+	running atomic.Bool
+}
+
+// collect returns the contents of the file, or a line that says why they are missing.
+func (p *part) collect(s scrubber) []byte {
+	if !p.running.CompareAndSwap(false, true) {
+		return remark("the node has hung here since an earlier report; see goroutines.txt")
+	}
+	done := make(chan []byte, 1)
+	go func() {
+		out := output{scrubber: s}
+		defer func() {
+			if bug := recover(); bug != nil {
+				out.text(string(remark(fmt.Sprint("panic: ", bug))))
+			}
+			p.running.Store(false)
+			done <- out.buffer.Bytes()
+		}()
+		p.write(&out)
+	}()
+	select {
+	case contents := <-done:
+		return contents
+	case <-time.After(collectTimeout):
+		return remark("the node hangs here; see goroutines.txt")
+	}
+}
+
+// remark returns the last line of an incomplete file.
+func remark(why string) []byte { return fmt.Appendf(nil, "{\"incomplete\":%q}\n", why) }
+
+// output is the only way into a report. It removes secrets, and ends at maxPart. Its methods report whether there is room for more.
+type output struct {
+	scrubber scrubber
+	buffer   bytes.Buffer
+	full     bool
+}
+
+func (o *output) text(lines string) bool {
+	for line := range strings.Lines(lines) {
+		if o.full {
+			break
+		}
+		line = o.scrubber.scrub(strings.TrimSuffix(line, "\n"))
+		o.full = o.buffer.Len()+len(line) >= maxPart
+		if o.full {
+			o.buffer.Write(remark("the rest did not fit"))
+		} else {
+			o.buffer.WriteString(line + "\n")
+		}
+	}
+	return !o.full
+}
+
+// message writes one line of JSON. It modifies m.
+func (o *output) message(m proto.Message) bool {
+	strip(m.ProtoReflect())
+	return o.text(protojson.MarshalOptions{}.Format(m))
+}

@@ -1,0 +1,112 @@
+package report
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"lockstep/engine"
+	"lockstep/nodes/group/replica"
+)
+
+const (
+	// eventWindow is how far back the events of a report go. It covers the grant of a lock whose alert has just begun.
+	eventWindow = 15 * time.Minute
+	// maxEvents bounds the routine events in memory, and separately the others.
+	maxEvents = 8192
+	// maxLines bounds the lines of the log in memory, and maxLine the bytes of each.
+	maxLines, maxLine = 1000, 8 << 10
+)
+
+type timed[T any] struct {
+	at    time.Time
+	value T
+}
+
+// ring keeps the last items.
+type ring[T any] struct {
+	items  []T
+	oldest int
+}
+
+func (r *ring[T]) add(item T, capacity int) {
+	if len(r.items) < capacity {
+		r.items = append(r.items, item)
+		return
+	}
+	r.items[r.oldest] = item
+	r.oldest = (r.oldest + 1) % capacity
+}
+
+// all returns a copy, oldest first.
+func (r *ring[T]) all() []T { return slices.Concat(r.items[r.oldest:], r.items[:r.oldest]) }
+
+// Log keeps the last lines of a log. Its zero value is ready, and safe for concurrent use.
+type Log struct {
+	mu    sync.Mutex
+	lines ring[string]
+}
+
+// Write takes one line. It never fails.
+func (l *Log) Write(line []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lines.add(strings.TrimSuffix(string(line[:min(len(line), maxLine)]), "\n"), maxLines)
+	return len(line), nil
+}
+
+func (l *Log) all() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.lines.all()
+}
+
+// events keeps the last events that the node has applied. A busy node has thousands of routine ones in a second, so they do not
+// displace the others.
+type events struct {
+	mu               sync.Mutex
+	routine, notable ring[timed[engine.Event]]
+}
+
+var _ replica.Sink = (*events)(nil)
+
+// Applied implements replica.Sink.
+func (e *events) Applied(_ *engine.Engine, a *replica.Applied) {
+	at := a.ProposedAt
+	if at.IsZero() {
+		at = time.Now()
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, event := range a.Outcome.Events {
+		event.Value = nil
+		to := &e.routine
+		if isNotable(&event) {
+			to = &e.notable
+		}
+		to.add(timed[engine.Event]{at, event}, maxEvents)
+	}
+}
+
+// Restored implements replica.Sink.
+func (*events) Restored(*engine.Engine) {}
+
+func isNotable(e *engine.Event) bool {
+	switch e.Kind { //nolint:exhaustive // the others are routine
+	case engine.EventGrantEnded:
+		return e.Reason != engine.EndReleased && e.Reason != engine.EndSessionEnded
+	case engine.EventWaitEnded, engine.EventRevoking, engine.EventLeftBehind, engine.EventLeadershipBegan,
+		engine.EventSessionJeopardy, engine.EventSessionAlive, engine.EventSessionExpired, engine.EventSessionTakenOver:
+		return true
+	default:
+		return false
+	}
+}
+
+// of returns a copy of one of e's rings.
+func (e *events) of(r *ring[timed[engine.Event]]) []timed[engine.Event] {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return r.all()
+}

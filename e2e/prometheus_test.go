@@ -1,0 +1,160 @@
+//go:build unix
+
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
+	"lockstep/packaging"
+)
+
+// httpCaller sends requests to a node. After OpenSession, they belong to that session.
+type httpCaller struct {
+	t                *testing.T
+	client           *http.Client
+	address, session string
+}
+
+func newHTTPCaller(t *testing.T, c *harness.Cluster, n *harness.Node) *httpCaller {
+	t.Helper()
+	own, err := c.Credentials()
+	require.NoError(t, err)
+	return &httpCaller{t: t, address: n.Address, client: &http.Client{Transport: &http.Transport{TLSClientConfig: own.ClientTLS("http/1.1")}}}
+}
+
+// send returns the status and the body of the response, or the error.
+func (h *httpCaller) send(verb, path, body string) string {
+	request, err := http.NewRequestWithContext(h.t.Context(), verb, "https://"+h.address+path, strings.NewReader(body))
+	if err != nil {
+		return err.Error()
+	}
+	if h.session != "" {
+		request.Header.Set("Lockstep-Session", h.session)
+	}
+	response, err := h.client.Do(request)
+	if err != nil {
+		return err.Error()
+	}
+	defer response.Body.Close()
+	if session := response.Header.Get("Lockstep-Session"); session != "" {
+		h.session = session
+	}
+	text, _ := io.ReadAll(response.Body)
+	return fmt.Sprint(response.StatusCode, " ", string(text))
+}
+
+func (h *httpCaller) must(method, body string) {
+	h.t.Helper()
+	require.Regexp(h.t, "^200", h.send(http.MethodPost, "/lockstep.v1."+method, body))
+}
+
+// acquireInSession opens a session that needs no heartbeat during a test, and takes the lock or queues for it.
+func (h *httpCaller) acquireInSession(secret, path string) {
+	h.t.Helper()
+	body, err := json.Marshal(map[string]any{"secret": []byte(secret), "ttlNs": 5 * time.Minute, "graceNs": time.Minute})
+	require.NoError(h.t, err)
+	h.must("SessionService/OpenSession", string(body))
+	h.must("LockService/Acquire", `{"header":{"sequence":1},"owner":1,"mode":"MODE_EXCLUSIVE","waitNs":-1,"path":"`+path+`"}`)
+}
+
+// startPrometheus scrapes a cluster with the shipped rules, except that a lock is stuck after 10 + 2 seconds instead of minutes. The
+// function returns the namespaces in the result of a query.
+func startPrometheus(t *testing.T, program string, c *harness.Cluster) func(query string) []string {
+	t.Helper()
+	const shipped, quick = "> 600\n        for: 2m", "> 10\n        for: 2s"
+	require.Equal(t, 1, strings.Count(packaging.AlertRules(), shipped))
+	dir, address := t.TempDir(), harness.FreeAddress(t)
+	config := fmt.Sprintf("global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [alerts.yaml]\n"+
+		"scrape_configs: [{job_name: lockstep, static_configs: [{targets: [%q, %q, %q], labels: {namespace: of-the-pod}}]}]\n",
+		c.Nodes[0].Admin, c.Nodes[1].Admin, c.Nodes[2].Admin)
+	rules := strings.Replace(packaging.AlertRules(), shipped, quick, 1)
+	for name, text := range map[string]string{"config.yaml": config, "alerts.yaml": rules} {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	}
+	harness.Start(t, harness.Command{Path: program, Args: []string{
+		"--config.file", filepath.Join(dir, "config.yaml"), "--storage.tsdb.path", filepath.Join(dir, "data"), "--web.listen-address", address,
+	}})
+	return func(query string) []string {
+		response, err := http.Get("http://" + address + "/api/v1/query?query=" + url.QueryEscape(query))
+		if err != nil {
+			return []string{err.Error()}
+		}
+		defer response.Body.Close()
+		var answer struct {
+			Data struct {
+				Result []struct{ Metric map[string]string }
+			}
+		}
+		if json.NewDecoder(response.Body).Decode(&answer) != nil || response.StatusCode != http.StatusOK {
+			return []string{response.Status}
+		}
+		found := map[string]bool{}
+		for _, series := range answer.Data.Result {
+			found[series.Metric["lock_namespace"]] = true
+		}
+		return slices.Sorted(maps.Keys(found))
+	}
+}
+
+func TestPrometheusFiresForStuckLocks(t *testing.T) {
+	t.Parallel()
+	program := testenv.Program(t, "prometheus")
+	c := harness.StartCluster(t, harness.Options{Redis: true})
+	query, node := startPrometheus(t, program, c), c.Followers(c.WaitLeader(t))[0]
+	web, redis := newHTTPCaller(t, c, node), inlineRedis(t, node.Redis, nil)
+
+	// These are healthy. They begin first, so they would also fire first.
+	web.must("LeaseService/Acquire", `{"path":"/unwanted/a","untilReleased":true}`)
+	for range 3 {
+		c.CLI(t, "elect", "scheduler", "--", "sleep", "600")
+		session, err := c.Client(t).NewSession(t.Context())
+		require.NoError(t, err)
+		go func() {
+			for t.Context().Err() == nil {
+				grant, err := session.Lock("/busy/a").Acquire(t.Context())
+				time.Sleep(200 * time.Millisecond)
+				if err == nil {
+					_ = grant.Release(t.Context()) // a failure would fire the alert
+				}
+			}
+		}()
+	}
+	harness.Eventually(t, "a standby", func() bool { return strings.Contains(operating(t, c)(0, "waiters"), "/elections") })
+
+	for i := range 2 {
+		c.CLI(t, "lock", "/native/a", "--", "sleep", "600")
+		go web.send(http.MethodPost, "/lockstep.v1.LeaseService/Acquire", `{"path":"/http-lease/a","ttlMs":600000,"waitMs":-1}`)
+		newHTTPCaller(t, c, node).acquireInSession(fmt.Sprint("the secret of session ", i), "/http-session/a")
+	}
+	require.Regexp(t, "^200", web.send("LOCK", "/terraform/prod", `{"ID":"first"}`))
+	require.Equal(t, "+OK", redis("SET job first NX PX 600000"))
+
+	const firing = `ALERTS{alertname="LockstepLockStuck",alertstate="firing"}`
+	stuck := []string{"/http-lease", "/http-session", "/native", "/redis", "/terraform"}
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		assert.Regexp(t, "^423", web.send("LOCK", "/terraform/prod", `{"ID":"second"}`))
+		assert.Equal(t, "$-1", redis("SET job second NX PX 600000"))
+		assert.Equal(t, stuck, query(firing))
+	}, 90*time.Second, 500*time.Millisecond)
+	assert.Contains(t, query("max_over_time(lockstep_oldest_wait_seconds[5m]) > 0"), "/busy")
+
+	operating(t, c)(0, "release /http-session/a --force --now")
+	harness.Eventually(t, "the end of the alert", func() bool { return !slices.Contains(query(firing), "/http-session") })
+	assert.Equal(t, stuck, query("max_over_time("+firing+"[5m])"))
+}

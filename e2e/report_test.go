@@ -1,0 +1,111 @@
+//go:build unix
+
+package e2e
+
+import (
+	"archive/zip"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/hex"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+)
+
+// unzip returns the files of an archive by name.
+func unzip(t *testing.T, file string) map[string]string {
+	t.Helper()
+	archive, err := zip.OpenReader(file)
+	require.NoError(t, err)
+	defer archive.Close()
+	files := map[string]string{}
+	for _, f := range archive.File {
+		contents, err := fs.ReadFile(archive, f.Name)
+		require.NoError(t, err)
+		files[f.Name] = string(contents)
+	}
+	return files
+}
+
+// spellings returns a secret and the beginning of its hash, as they are and in the usual encodings.
+func spellings(secret string) (all []string) {
+	hash := sha256.Sum256([]byte(secret))
+	for _, raw := range [][]byte{[]byte(secret), hash[:9]} {
+		all = append(all, string(raw), hex.EncodeToString(raw), base64.StdEncoding.EncodeToString(raw[:len(raw)/3*3]))
+	}
+	return all
+}
+
+func TestReportHasNoSecrets(t *testing.T) {
+	t.Parallel()
+	var secrets []string
+	secret := func(name string) string {
+		secrets = append(secrets, "the-secret-of-"+name)
+		return secrets[len(secrets)-1]
+	}
+	dir, header := t.TempDir(), secret("the-collector")
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "token"), []byte(secret("the-admin-port")), 0o600))
+	c := harness.StartCluster(t, harness.Options{
+		Redis: true, Serve: []string{"--log-level", "debug", "--admin-token", filepath.Join(dir, "token")},
+		Before: func(c *harness.Cluster) {
+			for _, n := range c.Nodes {
+				n.Enter = []string{"/usr/bin/env", "OTEL_EXPORTER_OTLP_HEADERS=api-key=" + header}
+			}
+		},
+	})
+	run, node := operating(t, c), c.WaitLeader(t)
+	password := regexp.MustCompile(`lockstep_\w+`).FindString(run(0, "passwords issue ci --expires 3d"))
+	key, err := os.ReadFile(filepath.Join(c.Layout().NodeDir(node.Name), "node-key.pem"))
+	require.NoError(t, err)
+	secrets = append(secrets, password, password[len(password)-32:], strings.Split(string(key), "\n")[2])
+
+	web, redis := newHTTPCaller(t, c, node), inlineRedis(t, node.Redis, nil)
+	web.must("LeaseService/Acquire", `{"path":"/deploy","ttlMs":600000,"secret":"`+secret("a-lease")+`","value":"`+secret("a-holder")+
+		`","link":"https://ci.example.com/7?key=`+secret("a-link")+`","label":"`+password+" "+header+`"}`)
+	require.Regexp(t, "^200", web.send("LOCK", "/terraform/prod?token="+secret("a-query"), `{"ID":"`+secret("terraform")+`"}`))
+	web.acquireInSession(secret("a-session"), "/deploy")
+	run(0, "set /config "+secret("a-value"))
+	require.Equal(t, "+OK", redis("AUTH "+password))
+	require.Equal(t, "+OK", redis("SET job "+secret("a-key")))
+	for _, refused := range []string{password, "AUTH " + secret("another-server"), "SET job v " + secret("an-argument")} {
+		require.Regexp(t, "^-", redis(refused))
+	}
+
+	check := func(file string) map[string]string {
+		files := unzip(t, file)
+		for name, want := range map[string]string{
+			"locks.jsonl": "/config.*/deploy.*/redis/0/job.*/terraform/prod", "events-routine.jsonl": "QUEUED.*GRANTED", "blocked.json": "/deploy",
+			"log.txt": "refused a Redis command", "goroutines.txt": "raft", "configuration.txt": "log.level: +(?i:debug)",
+			"metrics.txt": `failed_logins_total\{protocol="redis"\} 1\n.*password_expiry`,
+		} {
+			assert.Regexp(t, "(?s)"+want, files[node.Name+"/"+name], name)
+		}
+		for name, contents := range files {
+			for _, secret := range secrets {
+				for _, spelling := range spellings(secret) {
+					assert.False(t, strings.Contains(contents, spelling), "%s has %s as %q", name, secret, spelling)
+				}
+			}
+		}
+		return files
+	}
+	healthy, outage := filepath.Join(dir, "healthy.zip"), filepath.Join(dir, "outage.zip")
+	assert.Contains(t, run(0, "report "+healthy), "Saved "+healthy)
+	assert.NotContains(t, check(healthy), "missing.txt")
+	assert.Contains(t, run(64, "report "+healthy), "exists")
+
+	for _, n := range c.Followers(node) {
+		n.Kill(t)
+	}
+	harness.Eventually(t, "the loss of the quorum", func() bool { return c.Leader() == nil })
+	assert.Contains(t, run(0, "report -o json "+outage), `"problem"`)
+	assert.Contains(t, check(outage), "missing.txt")
+}
