@@ -353,6 +353,30 @@ func TestNodeThatDoesNotKnowTheRightsTellsNoHistory(t *testing.T) {
 	})
 }
 
+func TestRestartedNodeReportsTheClusterWithoutCounts(t *testing.T) {
+	inCluster(t, nodestest.Config{Nodes: 5}, func(t *testing.T, c *nodestest.Cluster) {
+		governed(t, c)
+		for _, name := range c.Names()[:4] {
+			c.Crash(name)
+		}
+		c.Restart("n1")
+		sleep(c, 5*time.Second)
+		network, _ := c.Client("stranger")
+		stranger := nodestest.NewCaller(t, c.Connect(network, "n1"))
+		survivor := func() *lockstepv1.Cluster_Node {
+			request := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetCluster{GetCluster: &lockstepv1.GetCluster{}}}
+			return stranger.Must(request).GetCluster().GetNodes()[4]
+		}
+		assert.Contains(t, survivor().GetProblem(), "n5 is running, but not connected to n1: n1 has restarted")
+
+		c.Restart("n2")
+		c.Await("n1 has heard a majority", func() bool { return c.Node("n1").Status().GetWaits() == "" })
+		c.Crash("n2") // before an election, so n1 does not learn the rights
+		c.Await("n5 answers n1", func() bool { return survivor().GetStatus() != nil })
+		assert.Zero(t, survivor().GetStatus().GetSessions())
+	})
+}
+
 // A node accepts the name of another principal only from nodes.
 func TestOnlyNodesSpeakForOthers(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {

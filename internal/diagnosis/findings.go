@@ -95,8 +95,8 @@ func failures(c *lockstepv1.Cluster, now time.Time) (all []Warning) {
 	for _, n := range c.GetNodes() {
 		if n.GetStatus() == nil {
 			all = append(all, Warning{
-				nameOf(n) + " does not answer " + c.GetNode(),
-				"start it, or check the network between them; if it is lost for good, see `lockstep members --help`",
+				n.GetProblem(),
+				"if it is down, start it, or replace it with `lockstep members`; if it runs, read its log and check the network",
 			})
 		} else if n.GetProblem() != "" {
 			all = append(all, Warning{nameOf(n) + " does not take part in the cluster", "it says: " + n.GetProblem()})

@@ -32,7 +32,11 @@ func TestOutlierIsNamedOnlyIfTheOthersAgree(t *testing.T) {
 var today = time.Date(2026, 12, 22, 0, 0, 0, 0, time.UTC)
 
 func voter(name string, s *lockstepv1.Status) *lockstepv1.Cluster_Node {
-	return &lockstepv1.Cluster_Node{Member: &lockstepv1.Member{Node: name, Voter: true}, Status: s, Problem: s.GetWaits()}
+	problem := s.GetWaits()
+	if s == nil {
+		problem = name + " does not answer n1"
+	}
+	return &lockstepv1.Cluster_Node{Member: &lockstepv1.Member{Node: name, Voter: true}, Status: s, Problem: problem}
 }
 
 func TestEachTroubleIsOneFinding(t *testing.T) {

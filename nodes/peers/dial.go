@@ -133,6 +133,24 @@ func (l *link) fail(err error, pause time.Duration) {
 	if err != nil && pause == minBackoff && !errors.As(err, &refused) {
 		l.m.deps.Logger.Warn("cannot connect to a node; retrying", "peer", l.node, "address", l.address, "error", err)
 	}
+	if errors.As(err, &refused) {
+		l.refusal = refused.Problem.GetDetail()
+	} else if err != nil {
+		l.refusal = ""
+	}
 	l.failure = err
 	l.signal()
+}
+
+// Refusal returns why a node that is running has no connection to this one. It returns "" if the node is connected or silent.
+func (m *Manager) Refusal(node string) string {
+	m.mu.Lock()
+	l := m.links[node]
+	m.mu.Unlock()
+	if l == nil || l.current() != nil {
+		return ""
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.refusal
 }

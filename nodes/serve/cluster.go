@@ -93,10 +93,13 @@ func (s *Server) statusOf(node string, late <-chan struct{}) (st *lockstepv1.Sta
 	case st = <-answer:
 	case <-late:
 	}
-	if st == nil {
-		return nil, "it does not answer " + s.id.Node
+	if st != nil {
+		return st, st.GetWaits()
 	}
-	return st, st.GetWaits()
+	if why := s.peers.Refusal(node); why != "" {
+		return nil, node + " is running, but not connected to " + s.id.Node + ": " + why
+	}
+	return nil, node + " does not answer " + s.id.Node
 }
 
 // ProbedStatus implements peerrpc.Answers. It waits for a quorum check for at most half the time of a survey.
@@ -136,11 +139,11 @@ func getCluster(q *request) {
 	s.surveys.mu.Unlock()
 	// Before its first proof, this node may lack the rules that protect the counts of the other nodes.
 	proved, _ := s.fresh.last()
-	if !q.conn.rights(s).May(rights.Read, "/") || proved.mono.IsZero() && !q.operator() {
-		for _, n := range c.GetNodes() {
-			if n.GetStatus() != nil {
-				hideCounts(n.GetStatus())
-			}
+	readsAll := q.conn.rights(s).May(rights.Read, "/")
+	for _, n := range c.GetNodes() {
+		visible := readsAll && (!proved.mono.IsZero() || n.GetMember().GetNode() == s.id.Node)
+		if !visible && n.GetStatus() != nil {
+			hideCounts(n.GetStatus())
 		}
 	}
 	c.Findings = diagnosis.Findings(c, s.clocks.Wall())

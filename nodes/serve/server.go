@@ -36,6 +36,7 @@ type Peers interface {
 	) (*peers.Outbound, error)
 	Handle(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.Handler)
 	Admit(c peers.Client) (account *share.Account, leave func(), refused *lockstepv1.Problem)
+	Refusal(node string) string
 }
 
 // Raft is the part of Raft that the server needs.
