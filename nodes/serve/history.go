@@ -65,7 +65,7 @@ func listHistory(q *request) {
 	defer q.conn.account.Add(share.Searches, -1)
 	m := q.frame.GetListHistory()
 	query, _ := audit.FromRequest(m) // checkHistory has seen its error
-	q.server.searchAll(q.ctx, m, query, func(found *lockstepv1.History) {
+	q.searched = q.server.searchAll(q.ctx, m, query, func(found *lockstepv1.History) {
 		if !q.conn.rights(q.server).May(rights.Read, "/") {
 			for _, gap := range found.GetMissing() { // it may concern locks that the client must not know of
 				gap.Principal, gap.Lost = "", 0
@@ -90,11 +90,15 @@ type searchResult struct {
 	node    string
 	found   audit.Found
 	problem string
+	work    time.Duration
 }
 
 // searchAll searches the audit logs of all nodes. It calls answer once, by the client's deadline. It returns only when all nodes
 // have finished or timed out, even if the client is gone. Otherwise clients that do not wait could overload the other nodes.
-func (s *Server) searchAll(ctx context.Context, m *lockstepv1.ListHistory, q audit.Query, answer func(*lockstepv1.History)) {
+// It returns how long the nodes have worked, without the time spent waiting for the network or for a node that is down.
+func (s *Server) searchAll(
+	ctx context.Context, m *lockstepv1.ListHistory, q audit.Query, answer func(*lockstepv1.History),
+) (work time.Duration) {
 	nodes := s.nodes()
 	answers := make(chan searchResult, len(nodes)+1)
 	asked := map[string]bool{s.id.Node: true}
@@ -105,7 +109,7 @@ func (s *Server) searchAll(ctx context.Context, m *lockstepv1.ListHistory, q aud
 		}
 		asked[node] = true
 		s.asker.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_History{History: m}}, func(r *lockstepv1.PeerReply) {
-			answer := searchResult{node: node, problem: r.GetProblem().GetDetail()}
+			answer := searchResult{node: node, problem: r.GetProblem().GetDetail(), work: time.Duration(r.GetHistory().GetWorkNs())}
 			answer.found = audit.FromAnswer(r.GetHistory())
 			if r.GetHistory() == nil && answer.problem == "" {
 				answer.problem = "it did not answer"
@@ -114,7 +118,9 @@ func (s *Server) searchAll(ctx context.Context, m *lockstepv1.ListHistory, q aud
 		})
 	}
 	own := searchResult{node: s.id.Node}
+	began := s.clocks.Mono.Now()
 	own.found, own.problem = s.search(ctx, q)
+	own.work = s.clocks.Mono.Since(began)
 	answers <- own
 
 	wait := historyTimeout
@@ -131,12 +137,14 @@ func (s *Server) searchAll(ctx context.Context, m *lockstepv1.ListHistory, q aud
 		select {
 		case a := <-answers:
 			got[a.node] = a
+			work += a.work
 		case <-early.Chan():
 			tell()
 		case <-last.Chan():
-			return
+			return work
 		}
 	}
+	return work
 }
 
 // merged combines the answers in the order of the members, so that equal answers give equal results.
@@ -194,12 +202,15 @@ func (s *Server) History(ctx context.Context, m *lockstepv1.ListHistory, done fu
 				done(nil, invalid("it hit a bug, which it has logged"))
 			}
 		}()
+		began := s.clocks.Mono.Now()
 		found, problem := s.search(ctx, q)
 		if problem != "" {
 			done(nil, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_MEMBER, Detail: problem})
 			return
 		}
-		done(audit.Answer(&found), nil)
+		answer := audit.Answer(&found)
+		answer.WorkNs = int64(s.clocks.Mono.Since(began))
+		done(answer, nil)
 	}()
 }
 

@@ -96,10 +96,8 @@ func (q *request) read() {
 	case class == large:
 		q.answerLarge(counted)
 	case class == search:
-		began := q.server.clocks.Mono.Now()
 		q.answerRead()
-		now := q.server.clocks.Mono.Now()
-		q.conn.account.SettleWork(now.Sub(began)*time.Duration(len(q.server.nodes())), counted, now) // the other nodes work, too
+		q.conn.account.SettleWork(q.searched, counted, q.server.clocks.Mono.Now())
 	default:
 		q.answerRead()
 	}

@@ -40,6 +40,8 @@ type request struct {
 	leadership *leadership.Leadership
 	// view is set while a request whose row is asRequested is answered.
 	view *view
+	// searched is how long all nodes together have worked for a request whose cost is search.
+	searched time.Duration
 	// turn is set while a large request is answered.
 	turn *turn
 	// expected is set if the answer may be sent in the order of the request's session; see expect.

@@ -9791,7 +9791,9 @@ type History struct {
 	// What is missing between the first and the last place that was searched, oldest first.
 	Missing []*HistoryGap `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`
 	// The nodes whose logs were searched.
-	Nodes         []*HistorySource `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Nodes []*HistorySource `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// Only between nodes: how long the search took.
+	WorkNs        int64 `protobuf:"varint,5,opt,name=work_ns,json=workNs,proto3" json:"work_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9852,6 +9854,13 @@ func (x *History) GetNodes() []*HistorySource {
 		return x.Nodes
 	}
 	return nil
+}
+
+func (x *History) GetWorkNs() int64 {
+	if x != nil {
+		return x.WorkNs
+	}
+	return 0
 }
 
 type HistorySource struct {
@@ -13867,12 +13876,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\f\n" +
 	"\x01n\x18\x03 \x01(\rR\x01n\x12\x12\n" +
-	"\x04node\x18\x04 \x01(\tR\x04node\"\xba\x01\n" +
+	"\x04node\x18\x04 \x01(\tR\x04node\"\xd3\x01\n" +
 	"\aHistory\x12\x18\n" +
 	"\arecords\x18\x01 \x03(\fR\arecords\x120\n" +
 	"\x04next\x18\x02 \x01(\v2\x1c.lockstep.v1.HistoryPositionR\x04next\x121\n" +
 	"\amissing\x18\x03 \x03(\v2\x17.lockstep.v1.HistoryGapR\amissing\x120\n" +
-	"\x05nodes\x18\x04 \x03(\v2\x1a.lockstep.v1.HistorySourceR\x05nodes\"=\n" +
+	"\x05nodes\x18\x04 \x03(\v2\x1a.lockstep.v1.HistorySourceR\x05nodes\x12\x17\n" +
+	"\awork_ns\x18\x05 \x01(\x03R\x06workNs\"=\n" +
 	"\rHistorySource\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\"\xf0\x01\n" +

@@ -106,6 +106,7 @@ func (f *files) parts(q *audit.Query) (parts audit.Parts, done func(), err error
 	}
 	return func(yield func([]byte, error) bool) {
 		var text bytes.Buffer
+		text.Grow(blockBytes + audit.MaxLine)
 		for i, file := range slices.Backward(opened) {
 			if s := summaryOf(file); i > 0 && s != nil && !s.mayHave(q) {
 				continue
