@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -75,6 +76,25 @@ func TestMonitoring(t *testing.T) {
 				}
 			})
 		}
+	})
+
+	t.Run("only a terminal gets a part of a long list", func(t *testing.T) {
+		args := []string{"acquire", "--ttl", "10m"}
+		for i := range 120 {
+			args = append(args, fmt.Sprint("/many/", i))
+			if i%60 == 59 {
+				code, out := c.Run(t, args...)
+				require.Zero(t, code, out)
+				args = args[:3]
+			}
+		}
+		code, out := c.Run(t, "locks", "--search", "MANY", "--sort", "age")
+		require.Zero(t, code, out)
+		assert.Equal(t, 120, strings.Count(out, "\n/many/"))
+		term := c.Terminal(t, "bash", "--norc", "--noprofile", "-i")
+		term.WaitText(t, harness.Prompt)
+		term.Type(t, "lockstep locks /many\n")
+		term.WaitText(t, "20 more, 120 in all")
 	})
 
 	t.Run("top without a terminal", func(t *testing.T) {

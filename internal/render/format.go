@@ -38,6 +38,13 @@ func OutputFlag(cmd *cobra.Command) *Format {
 	return f.define(cmd, "output", "o", "")
 }
 
+// OrderFlag adds the flag --sort to the command, and returns a function that gives the index of the chosen name. The first is the default.
+func OrderFlag(cmd *cobra.Command, names ...string) func() int {
+	f := choice[string]{value: new(names[0]), kind: "order", what: "order", of: names}
+	chosen := f.define(cmd, "sort", "", "order: ")
+	return func() int { return slices.Index(names, *chosen) }
+}
+
 // choice is a flag for one of several words. kind stands for its value in the help, and what in errors.
 type choice[T ~string] struct {
 	value      *T
@@ -74,7 +81,7 @@ func Document(w io.Writer, f Format, v any) error {
 
 // logTimes finds the log times in indented JSON: a key that ends in _ns, on a line of its own. JSON strings contain no
 // line breaks.
-var logTimes = regexp.MustCompile(`(?m)^( *)"(since|until|deadline|opened|now|takeover_wait|time)_ns": (\d+)`)
+var logTimes = regexp.MustCompile(`(?m)^( *)"(since|waiting_since|refused_since|until|deadline|opened|now|takeover_wait|time)_ns": (\d+)`)
 
 // documentWithTimes is like Document, and adds the time of day to each log time: since_time to since_ns, for example. at translates them,
 // and returns zero for what it does not know.

@@ -15,6 +15,9 @@ import (
 // Locks is the output of `lockstep locks`.
 type Locks struct {
 	Locks []client.LockInfo `json:"locks"`
+	// Total also counts the matches beyond the limit. Searched is set if there were conditions besides the prefix.
+	Total    uint64 `json:"total"`
+	Searched bool   `json:"-"`
 	// Sessions describes the holders.
 	Sessions []client.SessionInfo `json:"sessions,omitempty"`
 	Read     client.ReadInfo      `json:"read"`
@@ -23,6 +26,9 @@ type Locks struct {
 // Sessions is the output of `lockstep sessions`.
 type Sessions struct {
 	Sessions []client.SessionInfo `json:"sessions"`
+	// Total and Searched are as in Locks.
+	Total    uint64 `json:"total"`
+	Searched bool   `json:"-"`
 	// Principals has the sums of these sessions for each principal, the busiest first.
 	Principals []PrincipalSum  `json:"principals"`
 	Read       client.ReadInfo `json:"read"`
@@ -79,22 +85,28 @@ func WriteLocks(w io.Writer, f Format, l Locks, prefix string) error {
 		l.Locks = nonNil(l.Locks)
 		return documentWithTimes(w, f, l, l.Read.At)
 	}
+	if len(l.Locks) == 0 && l.Searched {
+		return emptyRead(l.Read, "No lock%s matches. Locks that nobody uses are not listed.\n", below(prefix))
+	}
 	if len(l.Locks) == 0 {
 		return emptyRead(l.Read, "No lock is held or waited for%s. Take one:\n  lockstep lock %s -- sleep 60\n",
 			below(prefix), quote.Arg(example(prefix)))
 	}
-	t := newTable("PATH", "STATE", "MODE", "HOLDER", "TOKEN>", "FLOOR>", "HELD>", "ENDS", "WAITERS>", "VALUE")
+	t := newTable("PATH", "STATE", "MODE", "HOLDER", "TOKEN>", "FLOOR>", "HELD>", "ENDS", "WAITERS>", "REFUSED>", "VALUE")
 	who := labelsOf(l.Sessions)
 	for _, lock := range l.Locks {
 		// Properties of the lock itself appear only in its first row.
-		waiters, value := number(lock.Waiters), Text(lock.Value)
+		own := []string{number(lock.Waiters), refusedShare(lock.Attempts), Text(lock.Value)}
 		row := func(cells ...string) {
-			t.add(append(cells, waiters, value)...)
-			waiters, value = "", ""
+			t.add(append(cells, own...)...)
+			own = nil
 		}
 		for _, h := range lock.Holders {
 			row(lock.Path, lock.State.String(), h.Mode.String(), who.holder(&h), h.Token.String(), h.Floor.String(),
 				span(l.Read.Passed(h.SinceTime, lock.Now)), endOf(&h, lock.Now))
+		}
+		if lock.MoreHolders > 0 {
+			row(lock.Path, lock.State.String(), "", number(lock.MoreHolders)+" more: use --limit 0")
 		}
 		for _, c := range lock.LockDelays {
 			row(lock.Path, "CLOSED", c.Mode.String(), "", c.Token.String(), "", "", until(c.Until, lock.Now))
@@ -103,6 +115,7 @@ func WriteLocks(w io.Writer, f Format, l Locks, prefix string) error {
 			row(lock.Path, lock.State.String(), "", "", "", "", "", "")
 		}
 	}
+	t.column("REFUSED>", slices.ContainsFunc(l.Locks, func(l client.LockInfo) bool { return l.Attempts.Refused > 0 }))
 	t.column("VALUE", slices.ContainsFunc(l.Locks, func(l client.LockInfo) bool { return l.Value != nil }))
 	return withAge(w, t, l.Read)
 }
@@ -140,6 +153,9 @@ func WriteSessions(w io.Writer, f Format, l Sessions) error {
 		l.Sessions, l.Principals = nonNil(l.Sessions), nonNil(l.Principals)
 		return documentWithTimes(w, f, l, l.Read.At)
 	}
+	if len(l.Sessions) == 0 && l.Searched {
+		return emptyRead(l.Read, "No session or lease matches.\n")
+	}
 	if len(l.Sessions) == 0 {
 		return emptyRead(l.Read, "No session is open. A client opens one when it takes a lock:\n  lockstep lock /demo -- sleep 60\n")
 	}
@@ -156,7 +172,7 @@ func WriteSessions(w io.Writer, f Format, l Sessions) error {
 	leases := leaseTable(l.Sessions)
 	p.section("", t)
 	p.section(onlyIf(len(t.rows) > 0, "\n"), leases)
-	if len(l.Sessions) > 1 {
+	if len(l.Sessions) > 1 && !l.Read.More { // the sums of a part would mislead
 		sums := newTable("PRINCIPAL", "SESSIONS>", "LEASES>", "REQUESTS/S>", "LOCKS>", "WAITING>")
 		for _, sum := range l.Principals {
 			sums.add(sum.Principal, number(sum.Sessions), number(sum.Leases), perSecond(sum.Requests), number(sum.Grants), number(sum.Waiters))

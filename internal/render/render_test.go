@@ -29,6 +29,7 @@ const second = client.LogTime(time.Second)
 
 var (
 	locks = Locks{
+		Total: 3,
 		Locks: []client.LockInfo{
 			{
 				Path: "/orders/eu/42", State: client.LockQueued, Waiters: 2, LastToken: 18446744073709551615, Now: 100 * second,
@@ -53,6 +54,7 @@ var (
 		Read:     client.ReadInfo{Node: "n1", Position: position(120, 2), Linearizable: true},
 	}
 	valued = Locks{
+		Total: 4,
 		Locks: []client.LockInfo{
 			locks.Locks[1],
 			{
@@ -85,6 +87,7 @@ var (
 		},
 	}
 	sessions = Sessions{
+		Total: 3,
 		Sessions: []client.SessionInfo{
 			{
 				Session: 7, Incarnation: 1, State: client.StateAlive, Principal: "operator",
@@ -192,7 +195,7 @@ func TestGolden(t *testing.T) {
 		}},
 		{"top", func(w io.Writer, f Format) error { return WriteTop(w, f, busy(), ByQueue) }},
 		{"top_no_quorum", func(w io.Writer, f Format) error {
-			return WriteTop(w, f, Top{Cluster: NewCluster([]Node{node("n1", "follower", 98), down("n2")}), Partial: true}, ByQueue)
+			return WriteTop(w, f, Top{Cluster: NewCluster([]Node{node("n1", "follower", 98), down("n2")})}, ByQueue)
 		}},
 		{"status_replica", func(w io.Writer, f Format) error {
 			first, replica := node("n1", "follower", 98), node("n3", "follower", 97)

@@ -54,10 +54,8 @@ type Top struct {
 	// Principals are those that use most. A client that is not an operator sees only itself.
 	Principals []PrincipalUsage `json:"principals"`
 	// Jeopardy is the number of sessions in jeopardy.
-	Jeopardy int `json:"sessions_in_jeopardy"`
-	// Partial is set if the cluster has more locks, waiters or sessions than were read.
-	Partial bool            `json:"partial"`
-	Read    client.ReadInfo `json:"read"`
+	Jeopardy int             `json:"sessions_in_jeopardy"`
+	Read     client.ReadInfo `json:"read"`
 }
 
 // TopLock is a lock that is held or waited for.
@@ -68,6 +66,8 @@ type TopLock struct {
 	Waiters uint32        `json:"waiters"`
 	Waited  time.Duration `json:"waited_ns"`
 	Waiter  string        `json:"waiter,omitempty"`
+	// Attempts shows callers that poll. If all of them have been refused for longer than the first waiter has waited, Waited is that time.
+	Attempts client.Attempts `json:"attempts,omitzero"`
 	// Holders is the number of holders. Held is how long the first of them has held the lock, and Holder its client.
 	Holders int           `json:"holders"`
 	Held    time.Duration `json:"held_ns"`
@@ -93,21 +93,16 @@ type TopSession struct {
 	Address  string  `json:"address,omitempty"`
 }
 
-// SetLocks fills in the locks from listings. now is the log time of the listings, and t.Read belongs to them.
-func (t *Top) SetLocks(locks []client.LockInfo, waiters []client.WaiterInfo, sessions []client.SessionInfo, now client.LogTime) {
-	who := labelsOf(sessions)
-	longest := map[string]client.WaiterInfo{}
-	for _, w := range waiters {
-		if known, has := longest[w.Path]; !has || w.SinceTime < known.SinceTime {
-			longest[w.Path] = w
+// AddLocks adds the locks of a search that t does not have yet.
+func (t *Top) AddLocks(found *client.FoundLocks) {
+	t.Locks, t.Read = nonNil(t.Locks), found.Read
+	who, now := labelsOf(found.Sessions), found.Read.Now
+	for _, l := range found.Locks {
+		idle := len(l.Holders) == 0 && l.Waiters == 0 && l.Attempts.Refused == 0 // a lock delay or a value
+		if idle || slices.ContainsFunc(t.Locks, func(known TopLock) bool { return known.Path == l.Path }) {
+			continue
 		}
-	}
-	t.Locks = make([]TopLock, 0, len(locks))
-	for _, l := range locks {
-		if len(l.Holders) == 0 && l.Waiters == 0 {
-			continue // a lock delay or a value
-		}
-		row := TopLock{Path: l.Path, Waiters: l.Waiters, Holders: len(l.Holders)}
+		row := TopLock{Path: l.Path, Waiters: l.Waiters, Attempts: l.Attempts, Holders: len(l.Holders) + int(l.MoreHolders)}
 		for _, h := range l.Holders {
 			if held := t.Read.Passed(h.SinceTime, now); row.Holder == "" || held > row.Held {
 				row.Held = max(held, 0)
@@ -116,15 +111,22 @@ func (t *Top) SetLocks(locks []client.LockInfo, waiters []client.WaiterInfo, ses
 				row.Ends = onlyIf(h.Lease, endOf(&h, now))
 			}
 		}
-		if w, has := longest[l.Path]; has {
-			row.Waited, row.Waiter = max(t.Read.Passed(w.SinceTime, now), 0), who.of(w.Session)
+		if l.WaitingSession != 0 {
+			row.Waited, row.Waiter = max(t.Read.Passed(l.WaitingSince, now), 0), who.of(l.WaitingSession)
+		}
+		if since := l.Attempts.RefusedSince; since != 0 && (row.Waiter == "" || since < l.WaitingSince) {
+			row.Waited, row.Waiter = max(t.Read.Passed(since, now), 0), "(polling)"
 		}
 		t.Locks = append(t.Locks, row)
 	}
-	t.Sessions = make([]TopSession, 0, len(sessions))
+}
+
+// AddSessions adds the sessions that are in use, and that t does not have yet.
+func (t *Top) AddSessions(sessions []client.SessionInfo) {
+	t.Sessions = nonNil(t.Sessions)
 	for _, s := range sessions {
-		if s.State == client.StateJeopardy {
-			t.Jeopardy++
+		if slices.ContainsFunc(t.Sessions, func(known TopSession) bool { return known.Session == s.Session }) {
+			continue
 		}
 		if s.Left {
 			s.Silence = 0 // such a session sends no heartbeats
@@ -151,10 +153,11 @@ func (t *Top) Sort(by TopOrder) {
 		return time.Duration(l.Waiters)
 	}
 	slices.SortStableFunc(t.Locks, func(a, b TopLock) int {
-		return cmp.Or(cmp.Compare(key(&b), key(&a)), cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(b.Held, a.Held), cmp.Compare(a.Path, b.Path))
+		return cmp.Or(cmp.Compare(key(&b), key(&a)), cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(b.Attempts.Refused, a.Attempts.Refused),
+			cmp.Compare(b.Held, a.Held), cmp.Compare(a.Path, b.Path))
 	})
 	slices.SortStableFunc(t.Sessions, func(a, b TopSession) int {
-		return cmp.Or(cmp.Compare(b.Grants+b.Waiters, a.Grants+a.Waiters), cmp.Compare(a.Session, b.Session))
+		return cmp.Or(cmp.Compare(b.Grants, a.Grants), cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(a.Session, b.Session))
 	})
 	if by == ByRequests {
 		slices.SortStableFunc(t.Sessions, func(a, b TopSession) int { return cmp.Compare(b.Requests, a.Requests) })
@@ -186,12 +189,13 @@ func WriteTop(w io.Writer, f Format, t Top, by TopOrder) error {
 		nodes.add(n.Node, n.Status.Role, number(n.Lag), number(n.Status.Clients), onlyIf(known, fmt.Sprintf("%.0f", rate)),
 			span(n.Status.Uptime), n.Status.Version)
 	}
-	locks := newTable("LOCK", "WAITERS>", "WAITED>", "FIRST WAITER", "MODE", "HELD>", "ENDS", "HOLDER")
+	locks := newTable("LOCK", "WAITERS>", "REFUSED>", "WAITED>", "FIRST WAITER", "MODE", "HELD>", "ENDS", "HOLDER")
 	for _, l := range t.Locks {
 		holder := l.Holder + onlyIf(l.Holders > 1, fmt.Sprintf(" and %d more", l.Holders-1))
-		locks.add(l.Path, number(l.Waiters), onlyIf(l.Waiter != "", span(l.Waited)), l.Waiter,
+		locks.add(l.Path, number(l.Waiters), refusedShare(l.Attempts), onlyIf(l.Waiter != "", span(l.Waited)), l.Waiter,
 			onlyIf(l.Holders > 0, l.Mode.String()), onlyIf(l.Holders > 0, span(l.Held)), l.Ends, holder)
 	}
+	locks.column("REFUSED>", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.Attempts.Refused > 0 }))
 	locks.column("ENDS", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.Ends != "" }))
 	sessions := newTable("SESSION>", "STATE", "LOCKS>", "WAITING>", "REQUESTS/S>", "SILENT>", "LABEL", "PRINCIPAL", "ADDRESS")
 	for _, s := range t.Sessions {
@@ -199,14 +203,13 @@ func WriteTop(w io.Writer, f Format, t Top, by TopOrder) error {
 			onlyIf(s.Silence > 0, span(s.Silence)), s.Label, s.Principal, s.Address)
 	}
 	p.table(nodes)
-	note := onlyIf(t.Partial, ", among those that were read") + ":\n"
 	if by == ByRequests { // a screen cuts off what comes last
-		p.section("\nSessions by requests"+note, sessions)
+		p.section("\nSessions by requests:\n", sessions)
 		p.section("\nPrincipals by requests:\n", usageTable(t.Principals))
-		p.section("\nLocks by queue"+note, locks)
+		p.section("\nLocks by queue:\n", locks)
 	} else {
-		p.section("\nLocks by "+string(by)+note, locks)
-		p.section("\nSessions by locks"+note, sessions)
+		p.section("\nLocks by "+string(by)+":\n", locks)
+		p.section("\nSessions by locks:\n", sessions)
 		p.section("\nPrincipals by memory:\n", usageTable(t.Principals))
 	}
 	return p.print(w)

@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
 )
 
 func busy() Top {
@@ -17,7 +19,20 @@ func busy() Top {
 	}
 	t.Cluster.Nodes[0].Status.Clients = 12
 	t.Principals = NewUsage(&rights).Principals
-	t.SetLocks(locks.Locks, waiters.Waiters, append(sessions.Sessions, waiters.Sessions...), waiters.Now)
+	found := client.FoundLocks{Sessions: append(sessions.Sessions, waiters.Sessions...), Read: waiters.Read}
+	found.Read.Now = waiters.Now
+	for _, l := range locks.Locks {
+		if w := waiters.Waiters[0]; w.Path == l.Path {
+			l.WaitingSession, l.WaitingSince = w.Session, w.SinceTime
+		}
+		found.Locks = append(found.Locks, l)
+	}
+	found.Locks = append(found.Locks, client.LockInfo{
+		Path: "/redis/0/hot", Holders: locks.Locks[0].Holders[:1], Attempts: client.Attempts{Granted: 9, Refused: 91, RefusedSince: 1},
+	})
+	t.AddLocks(&found)
+	t.AddSessions(found.Sessions)
+	t.Jeopardy = 1
 	t.Sort(ByQueue)
 	return t
 }

@@ -46,6 +46,7 @@ locks:
     waiters: 0
     last_token: "4"
     now_ns: 100000000000
+total: 3
 sessions:
   - session: 7
     incarnation: 1

@@ -1,4 +1,5 @@
 locks: []
+total: 0
 read:
   node: ""
   position: "0.0"

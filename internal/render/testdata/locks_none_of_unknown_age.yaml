@@ -1,4 +1,5 @@
 locks: []
+total: 0
 read:
   node: n2
   position: "118.0"

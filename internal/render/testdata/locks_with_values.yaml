@@ -52,6 +52,7 @@ locks:
       base64: /w==
       version: "11"
       grant: "3"
+total: 4
 read:
   node: ""
   position: "0.0"

@@ -32,6 +32,7 @@ sessions:
     waiters: 0
     opened: "0.0"
     opened_ns: 0
+total: 3
 principals: []
 read:
   node: n2

@@ -1,4 +1,5 @@
 sessions: []
+total: 0
 principals: []
 read:
   node: ""

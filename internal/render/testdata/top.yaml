@@ -74,6 +74,18 @@ locks:
     holders: 1
     held_ns: 75000000000
     holder: build@host:1234
+  - path: /redis/0/hot
+    mode: exclusive
+    waiters: 0
+    waited_ns: 99999999999
+    waiter: (polling)
+    attempts:
+      granted: 9
+      refused: 91
+      refused_since_ns: 1
+    holders: 1
+    held_ns: 75000000000
+    holder: build@host:1234
   - path: /reports
     mode: shared
     waiters: 0
@@ -129,9 +141,9 @@ principals:
       requests: 500
       priority_below: 100
 sessions_in_jeopardy: 1
-partial: false
 read:
   node: ""
   position: "0.0"
   linearizable: true
   age_ns: 0
+  now_ns: 100000000000

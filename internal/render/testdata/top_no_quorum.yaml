@@ -40,7 +40,6 @@ locks: null
 sessions: null
 principals: null
 sessions_in_jeopardy: 0
-partial: true
 read:
   node: ""
   position: "0.0"

@@ -30,7 +30,7 @@ of the first owner was refused, so that the others could continue.` + cli.StaleH
 		var err error
 		l.Deadlocks, l.Read, err = admin.New(c).ListDeadlocks(ctx, read.Options()...)
 		if err == nil && len(l.Deadlocks) == 0 {
-			err = checkReadAccess(ctx, c, read)
+			err = checkReadAccess(ctx, c, read.Options())
 		}
 		if err != nil {
 			return err

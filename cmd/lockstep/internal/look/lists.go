@@ -1,19 +1,14 @@
 package look
 
 import (
-	"cmp"
 	"context"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/internal/render"
-	"lockstep/internal/suggest"
 )
 
 func locksCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -22,33 +17,45 @@ func locksCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		SuggestFor: []string{"ls", "list"},
 		Short:      "List locks and who holds them",
 		Long: `Lists the locks at and below PREFIX that are held, waited for, closed by a lock delay, or have
-a value. HELD is how long the lock has been held, ENDS is when its lease, hold or lock delay ends.` + cli.StaleHelp,
+a value. HELD is how long the lock has been held, ENDS is when its lease, hold or lock delay ends.
+REFUSED is the share of the recent attempts that failed because the lock was taken.
+
+The node searches for you. Texts match in any place and ignore case. --sort waiters starts with the
+longest queue, and --sort age with the oldest grant.` + limitHelp + cli.StaleHelp,
 		Example: `  lockstep locks
+  lockstep locks --search deploy
+  lockstep locks --host ci-7 --sort age
   lockstep locks /orders -o json | jq -r '.locks[].holders[].token'
   lockstep locks --stale -1s      # works without a quorum`,
 		Args:              cli.PrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
-	flags := cli.AddReadFlags(conn, cmd)
+	flags, limit := cli.AddReadFlags(conn, cmd), addLimitFlag(cmd, out)
+	var search client.LockSearch
+	cmd.Flags().StringVar(&search.Path, "search", "", "only locks with this `TEXT` in their path")
+	cmd.Flags().StringVar(&search.Client, "client", "", "only locks of a holder or waiter with this `TEXT` in its label or principal")
+	cmd.Flags().StringVar(&search.Host, "host", "", "only locks of a holder or waiter with this `TEXT` in its host name or address")
+	cmd.Flags().Uint64Var((*uint64)(&search.Session), "session", 0, "only locks that the session or lease `N` holds or waits for")
+	order := render.OrderFlag(cmd, "path", "waiters", "age") // as client.LockOrder numbers them
 	cmd.RunE = conn.RunE(func(_ context.Context, c *client.Client, args []string) error {
 		ctx, options := flags.Paged(conn.Timeout)
-		var l render.Locks
-		var err error
-		l.Locks, err = query.Collect(c.ListLocks(ctx, cli.Prefix(args), options...), &l.Read)
-		if err == nil {
-			l.Sessions, err = c.FindSessions(ctx, render.Involved(l.Locks, nil), options...)
-		}
+		searched := search != client.LockSearch{}
+		search.Prefix, search.Order, search.Limit = cli.Prefix(args), client.LockOrder(order()), limit.get(*flags.Format)
+		l, err := query.Locks(ctx, c, search, options)
 		if err != nil {
 			return err
 		}
-		return render.WriteLocks(out.Stdout, *flags.Format, l, cli.Prefix(args))
+		l.Searched = searched
+		if err := render.WriteLocks(out.Stdout, *flags.Format, l, search.Prefix); err != nil {
+			return err
+		}
+		limit.note(len(l.Locks), l.Total, "PREFIX, --search, --client or --host")
+		return nil
 	})
 	return cmd
 }
 
 func sessionsCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
-	var order string
-	var noLeases bool
 	cmd := &cobra.Command{
 		Use:        "sessions [PREFIX]",
 		SuggestFor: []string{"leases"},
@@ -63,60 +70,48 @@ Leases have a table of their own, because they have no heartbeats. ENDS is when 
 unless it is extended.
 
 REQUESTS/S is the recent request rate, and ADDRESS is the client's address. Totals for each
-principal follow the list. Only the leader knows these numbers.` + cli.StaleHelp,
+principal follow the list. Only the leader knows these numbers.
+
+--ending lists sessions that have missed heartbeats, and leases in the last quarter of their TTL
+with at most a minute left. Texts match in any place and ignore case.` + limitHelp + cli.StaleHelp,
 		Example: `  lockstep sessions
   lockstep sessions --sort requests     # find the busiest client
+  lockstep sessions --ending --sort remaining
+  lockstep sessions --host ci-7
   lockstep sessions /orders -o yaml`,
 		Args:              cli.PrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
-	flags := cli.AddReadFlags(conn, cmd)
-	orders := []string{"session", "requests"}
-	cmd.Flags().StringVar(&order, "sort", orders[0], "order of the sessions: "+strings.Join(orders, ", "))
-	cmd.Flags().BoolVar(&noLeases, "no-leases", false, "list only sessions")
-	_ = cmd.RegisterFlagCompletionFunc("sort", cli.OneOf(orders...))
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if !slices.Contains(orders, order) {
-			return cli.Usagef("lockstep sessions: --sort: no such order: %s%s; choose one of: %s",
-				cli.Quote(order), suggest.Ask(order, orders), strings.Join(orders, ", "))
+	flags, limit := cli.AddReadFlags(conn, cmd), addLimitFlag(cmd, out)
+	var search client.SessionSearch
+	cmd.Flags().StringVar(&search.Client, "client", "", "only those with this `TEXT` in their label or principal")
+	cmd.Flags().StringVar(&search.Host, "host", "", "only those with this `TEXT` in their host name or address")
+	cmd.Flags().BoolVar(&search.Ending, "ending", false, "only those that are about to end")
+	noLeases := cmd.Flags().Bool("no-leases", false, "list only sessions")
+	order := render.OrderFlag(cmd, "number", "remaining", "grants", "requests") // as client.SessionOrder numbers them
+	cmd.RunE = conn.RunE(func(_ context.Context, c *client.Client, args []string) error {
+		ctx, options := flags.Paged(conn.Timeout)
+		if *noLeases {
+			options = append(options, client.ReadWithoutLeases())
 		}
-		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			listing, options := flags.Paged(conn.Timeout)
-			if noLeases {
-				options = append(options, client.ReadWithoutLeases())
-			}
-			l, err := sessionsAt(listing, c, cli.Prefix(args), options)
-			if err == nil && len(l.Sessions) == 0 {
-				err = checkReadAccess(ctx, c, flags)
-			}
-			if err != nil {
-				return err
-			}
-			if order == "requests" {
-				slices.SortStableFunc(l.Sessions, func(a, b client.SessionInfo) int { return cmp.Compare(b.Requests, a.Requests) })
-			}
-			l.Sum()
-			return render.WriteSessions(out.Stdout, *flags.Format, l)
-		})
-	}
+		searched := search != client.SessionSearch{}
+		search.Order, search.Limit = client.SessionOrder(order()), limit.get(*flags.Format)
+		l, err := query.Sessions(ctx, c, cli.Prefix(args), search, options)
+		if err == nil && len(l.Sessions) == 0 {
+			err = checkReadAccess(ctx, c, options)
+		}
+		if err != nil {
+			return err
+		}
+		l.Searched = searched
+		l.Sum()
+		if err := render.WriteSessions(out.Stdout, *flags.Format, l); err != nil {
+			return err
+		}
+		limit.note(len(l.Sessions), l.Total, "--client, --host, --ending or --no-leases")
+		return nil
+	})
 	return cmd
-}
-
-// sessionsAt returns the sessions that hold or wait for a lock at or below a prefix. For "/" it returns the idle ones, too.
-func sessionsAt(ctx context.Context, c *client.Client, prefix string, options []client.ReadOption) (l render.Sessions, err error) {
-	if prefix == "/" {
-		l.Sessions, err = query.Collect(c.ListSessions(ctx, options...), &l.Read)
-		return l, err
-	}
-	locks, err := query.Collect(c.ListLocks(ctx, prefix, options...), &l.Read)
-	if err != nil {
-		return l, err
-	}
-	waiters, err := c.ListWaiters(ctx, prefix, options...).Collect()
-	if err == nil {
-		l.Sessions, err = c.FindSessions(ctx, render.Involved(locks, waiters), options...)
-	}
-	return l, err
 }
 
 func waitersCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -125,24 +120,31 @@ func waitersCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short: "List waiting requests in the order in which they will be served",
 		Long: `Lists the requests that wait for a lock at or below PREFIX, in the order in which they will be
 served. AHEAD is how many requests are served before this one. A request for several locks has a
-row at each of them, with the same WAITER.` + cli.StaleHelp,
+row at each of them, with the same WAITER.
+
+--tree shows who waits for whom. Each tree starts at a first blocker: a lock that others want, and
+whose holder waits for nothing. Below a request come the locks that stay held while it waits.
+Deadlocks come first, then the trees with the most waiting time. Callers that poll appear, too.
+Large trees are cut, with counts of the rest. A terminal gets 20 trees, and other output 500.` + cli.StaleHelp,
 		Example: `  lockstep waiters
+  lockstep waiters --tree      # what is stuck, and behind whom
   lockstep waiters /orders/eu/42`,
 		Args:              cli.PrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	flags := cli.AddReadFlags(conn, cmd)
+	tree := cmd.Flags().Bool("tree", false, "show who waits for whom, with the first blockers at the top")
 	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
+		if *tree {
+			return printTrees(ctx, c, out, cli.Prefix(args), flags)
+		}
 		var l render.Waiters
 		var err error
 		l.Waiters, err = query.Collect(c.ListWaiters(ctx, cli.Prefix(args), flags.Options()...), &l.Read)
 		if err != nil {
 			return err
 		}
-		l.Now, err = logTime(ctx, c, cli.Prefix(args), flags)
-		if err != nil {
-			return err
-		}
+		l.Now = l.Read.Now
 		l.Sessions, err = c.FindSessions(ctx, render.Involved(nil, l.Waiters), flags.Options()...)
 		if err != nil {
 			return err
@@ -152,18 +154,30 @@ row at each of them, with the same WAITER.` + cli.StaleHelp,
 	return cmd
 }
 
-// checkReadAccess returns an error if the client may read no path at all. Nodes send such a client empty lists of sessions and
-// deadlocks, but refuse to list locks.
-func checkReadAccess(ctx context.Context, c *client.Client, flags *cli.ReadFlags) error {
-	_, err := logTime(ctx, c, "/", flags)
-	return err
+// terminalTrees is how many trees a terminal gets, and maxTrees how many a node sends at most.
+const terminalTrees, maxTrees = 20, 500
+
+func printTrees(ctx context.Context, c *client.Client, out cli.Output, prefix string, flags *cli.ReadFlags) error {
+	limit := maxTrees
+	if *flags.Format == render.Table && cli.IsTerminal(out.Stdout) {
+		limit = terminalTrees
+	}
+	g, err := c.WaitGraph(ctx, prefix, limit, flags.Options()...)
+	if err != nil {
+		return err
+	}
+	if err := render.WriteWaitGraph(out.Stdout, *flags.Format, *g, prefix); err != nil {
+		return err
+	}
+	if len(g.Roots) < int(g.TotalRoots) {
+		out.Notef("these are the worst %d of %d trees; select others with PREFIX, or list all waiters without --tree", len(g.Roots), g.TotalRoots)
+	}
+	return nil
 }
 
-// logTime returns the service's current log time, to which the times of waiters refer.
-func logTime(ctx context.Context, c *client.Client, prefix string, flags *cli.ReadFlags) (client.LogTime, error) {
-	for l, err := range c.ListLocks(ctx, prefix, append(flags.Options(), client.ReadPageSize(1))...).All() {
-		return l.Now, err
-	}
-	status, err := admin.New(c).Status(ctx, "") // an empty listing has no log time
-	return status.LogTime, err
+// checkReadAccess returns an error if the client may read no path at all. Nodes send such a client empty lists of sessions and
+// deadlocks, but refuse to list locks.
+func checkReadAccess(ctx context.Context, c *client.Client, options []client.ReadOption) error {
+	_, _, err := query.Lock(ctx, c, "/", options...)
+	return err
 }

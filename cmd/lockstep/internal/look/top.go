@@ -33,7 +33,8 @@ wait, or by the longest hold, and of the sessions and principals by request rate
 Without a terminal, with --once and with -o json, it measures the rates for one interval, prints
 the result and exits.
 
-It reads at most 5,000 locks, waiters and sessions. PREFIX selects a part of a larger cluster.`,
+REFUSED is the share of the recent attempts that failed because the lock was taken. It shows
+callers that poll instead of waiting, as Redis clients do.`,
 		Example: `  lockstep top
   lockstep top /orders --sort hold
   lockstep top --sort requests          # find the busiest client

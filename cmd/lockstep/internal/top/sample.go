@@ -2,7 +2,6 @@ package top
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"lockstep/client"
@@ -10,8 +9,8 @@ import (
 	"lockstep/internal/render"
 )
 
-// maxRead bounds the locks, the waiters and the sessions that are read for one sample.
-const maxRead = 5000
+// maxRows is how many locks and sessions a sample has for each order. They fill a tall screen.
+const maxRows = 100
 
 // Sampler takes samples of a cluster. It must not be used concurrently.
 type Sampler struct {
@@ -29,30 +28,14 @@ type Sampler struct {
 func (s *Sampler) Sample(ctx context.Context) (render.Top, error) {
 	t := render.Top{Cluster: render.NewCluster(s.Nodes(ctx, s.Client)), Requests: map[string]float64{}}
 	s.rates(&t, time.Now())
-	options := []client.ReadOption{client.ReadPageSize(maxRead)}
+	options := []client.ReadOption{client.ReadWithoutLeases()} // they would crowd out the sessions
 	if !t.Cluster.Quorum {
 		options = append(options, client.ReadStale(client.AnyAge)) // one node can answer this alone
 	}
-	locks, more, err := first(s.Client.ListLocks(ctx, s.Prefix, options...))
-	if err != nil {
+	if err := s.addLocks(ctx, &t, options); err != nil {
 		return t, err
 	}
-	var waiters []client.WaiterInfo
-	var moreWaiters bool
-	if slices.ContainsFunc(locks, func(l client.LockInfo) bool { return l.Waiters > 0 }) {
-		// Otherwise the node would look for waiters at each of maybe a million locks.
-		waiters, moreWaiters, err = first(s.Client.ListWaiters(ctx, s.Prefix, options...))
-		if err != nil {
-			return t, err
-		}
-	}
-	list := s.Client.ListSessions(ctx, append(options, client.ReadWithoutLeases())...) // they would crowd out the sessions
-	sessions, moreSessions, err := first(list)
-	if err != nil {
-		return t, err
-	}
-	others, err := s.Client.FindSessions(ctx, unlisted(render.Involved(locks, waiters), sessions), options...)
-	if err != nil {
+	if err := s.addSessions(ctx, &t, options); err != nil {
 		return t, err
 	}
 	access, err := admin.New(s.Client).Access(ctx, options...)
@@ -60,37 +43,47 @@ func (s *Sampler) Sample(ctx context.Context) (render.Top, error) {
 		return t, err
 	}
 	t.Principals = render.NewUsage(access).Principals
-	var now client.LogTime
-	if len(locks) > 0 {
-		now = locks[0].Now
-	}
-	t.Partial, t.Read = more || moreWaiters || moreSessions, list.Read()
-	t.SetLocks(locks, waiters, append(sessions, others...), now)
 	return t, nil
 }
 
-// unlisted returns the IDs that are missing from a listing of sessions, at most maxRead.
-func unlisted(ids []client.SessionID, sessions []client.SessionInfo) []client.SessionID {
-	listed := make(map[client.SessionID]bool, len(sessions))
-	for i := range sessions {
-		listed[sessions[i].Session] = true
+// addLocks adds the first locks in each order, so that the screen can change its order at once.
+func (s *Sampler) addLocks(ctx context.Context, t *render.Top, options []client.ReadOption) error {
+	for _, order := range []client.LockOrder{client.LocksByWaiters, client.LocksByWait, client.LocksByAge} {
+		found, err := s.Client.SearchLocks(ctx, client.LockSearch{Prefix: s.Prefix, Order: order, Limit: maxRows}, options...)
+		if err != nil {
+			return err
+		}
+		t.AddLocks(found)
+		if !found.Read.More {
+			break
+		}
 	}
-	ids = slices.DeleteFunc(ids, func(id client.SessionID) bool { return listed[id] })
-	return ids[max(0, len(ids)-maxRead):] // waiters come last, and matter most
+	return nil
 }
 
-// first returns the items of a listing, at most maxRead, and whether there are more.
-func first[T any](list *client.List[T]) (items []T, more bool, err error) {
-	for item, err := range list.All() {
+// addSessions does the same for sessions, and counts those in jeopardy.
+func (s *Sampler) addSessions(ctx context.Context, t *render.Top, options []client.ReadOption) error {
+	for _, order := range []client.SessionOrder{client.SessionsByGrants, client.SessionsByRequests} {
+		found, err := s.Client.SearchSessions(ctx, client.SessionSearch{Order: order, Limit: maxRows}, options...)
 		if err != nil {
-			return nil, false, err
+			return err
 		}
-		items = append(items, item)
-		if len(items) == maxRead {
-			return items, list.Read().More, nil
+		t.AddSessions(found.Sessions)
+		if !found.Read.More {
+			break
 		}
 	}
-	return items, false, nil
+	ending, err := s.Client.SearchSessions(ctx, client.SessionSearch{Ending: true}, options...)
+	if err != nil {
+		return err
+	}
+	t.Jeopardy = int(ending.Total)
+	for i := range ending.Sessions {
+		if ending.Sessions[i].State != client.StateJeopardy { // a few are over already, or were left
+			t.Jeopardy--
+		}
+	}
+	return nil
 }
 
 // rates compares the counters of the nodes with those of the last sample.

@@ -47,7 +47,12 @@ func TestSamples(t *testing.T) {
 		assert.Len(t, second.Locks, 10)
 		assert.Equal(t, "builder", second.Locks[0].Holder)
 		assert.InDelta(t, 5, second.Locks[0].Held.Seconds(), 0.1)
-		assert.False(t, second.Partial)
+		for i := range 2 * maxRows { // they come before the one that will have a queue
+			_, err := s.Lock(fmt.Sprintf("/jobs/1-%d", i)).Acquire(t.Context())
+			require.NoError(t, err)
+		}
+		_, err = cl.AcquireLease(t.Context(), client.LeaseRequest{Path: "/jobs/1-199"}, client.WithWait(0))
+		require.ErrorIs(t, err, client.ErrHeld)
 
 		waits, stop := context.WithTimeout(t.Context(), 3*time.Second)
 		defer stop()
@@ -56,6 +61,7 @@ func TestSamples(t *testing.T) {
 			assert.NoError(t, err)
 			third.Sort(render.ByQueue)
 			assert.Equal(t, "/jobs/7", third.Locks[0].Path)
+			assert.Equal(t, "/jobs/1-199", third.Locks[1].Path, "it has refused an attempt")
 			assert.Equal(t, "tester", third.Locks[0].Waiter)
 			assert.InDelta(t, 2, third.Locks[0].Waited.Seconds(), 0.1)
 		})

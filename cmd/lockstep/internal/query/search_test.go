@@ -1,0 +1,62 @@
+package query
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/clienttest"
+	"lockstep/nodes/nodestest"
+)
+
+func TestWholeListsLackNothingAndHaveTheOrderOfTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := clienttest.Start(t, nodestest.Config{Nodes: 1})
+		c, _ := cluster.Connect(t)
+		const leases = 300 // their values fill more than one page
+		for i := range leases {
+			r := client.LeaseRequest{
+				Path: fmt.Sprint("/own/", i*7%leases), Label: "job", Value: make([]byte, 4096), TTL: time.Duration(1+i%9) * time.Hour,
+			}
+			if i%2 == 1 {
+				r.And = []client.LockRequest{{Path: "/shared", Mode: client.ModeShared}}
+			}
+			_, err := c.AcquireLease(t.Context(), r)
+			require.NoError(t, err)
+			cluster.Sleep(time.Millisecond)
+		}
+		_, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: "/own/99"}, client.WithWait(0))
+		require.ErrorIs(t, err, client.ErrHeld)
+
+		for _, order := range []client.LockOrder{client.LocksByPath, client.LocksByWaiters, client.LocksByAge} {
+			var paths [3][]string
+			for i, limit := range []int{20, 290, 0} {
+				l, err := Locks(t.Context(), c, client.LockSearch{Client: "JOB", Order: order, Limit: limit}, nil)
+				require.NoError(t, err)
+				require.Equal(t, []any{uint64(leases + 1), limit != 0}, []any{l.Total, l.Read.More})
+				for _, lock := range l.Locks {
+					paths[i] = append(paths[i], lock.Path)
+					require.True(t, lock.Path != "/shared" || len(lock.Holders)+int(lock.MoreHolders) == leases/2)
+					require.True(t, limit != 0 || lock.MoreHolders == 0)
+				}
+			}
+			require.Equal(t, [3][]string{paths[2][:20], paths[2][:290], paths[2][:leases+1]}, paths)
+		}
+		for _, order := range []client.SessionOrder{client.SessionsByNumber, client.SessionsByRemaining, client.SessionsByGrants} {
+			some, err := Sessions(t.Context(), c, "/", client.SessionSearch{Order: order, Limit: 50}, nil)
+			require.NoError(t, err)
+			all, err := Sessions(t.Context(), c, "/own", client.SessionSearch{Order: order}, nil)
+			require.NoError(t, err)
+			for i := range 50 {
+				require.Equal(t, some.Sessions[i].Session, all.Sessions[i].Session)
+			}
+		}
+		l, err := Sessions(t.Context(), c, "/shared", client.SessionSearch{Client: "job"}, nil)
+		require.NoError(t, err)
+		require.Len(t, l.Sessions, leases/2)
+	})
+}

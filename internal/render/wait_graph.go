@@ -1,0 +1,121 @@
+package render
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"lockstep/client"
+)
+
+// WriteWaitGraph prints who waits for whom, as one tree for each first blocker. prefix is the requested prefix.
+func WriteWaitGraph(w io.Writer, f Format, g client.WaitGraph, prefix string) error {
+	if f != Table {
+		g.Roots, g.Sessions = nonNil(g.Roots), nonNil(g.Sessions)
+		return documentWithTimes(w, f, g, g.Read.At)
+	}
+	if len(g.Roots) == 0 {
+		return emptyRead(g.Read, "No request is waiting for a lock%s.\n", below(prefix))
+	}
+	var p page
+	t := treeWriter{who: labelsOf(g.Sessions), read: &g.Read}
+	for i := range g.Roots {
+		root := t.lock(&g.Roots[i])
+		p.WriteString(onlyIf(i > 0, "\n"))
+		p.printf("%s%s\n", onlyIf(g.Roots[i].Deadlock, "DEADLOCK: "), root.text)
+		p.outline(root.below, "")
+	}
+	p.age(g.Read)
+	return p.print(w)
+}
+
+// outline is a line of a tree, with the lines below it.
+type outline struct {
+	text  string
+	below []outline
+}
+
+func (o *outline) add(text string) { o.below = append(o.below, outline{text: text}) }
+
+func (p *page) outline(lines []outline, indent string) {
+	for i, line := range lines {
+		fork, stem := "├─ ", "│  "
+		if i == len(lines)-1 {
+			fork, stem = "└─ ", "   "
+		}
+		p.printf("%s%s%s\n", indent, fork, line.text)
+		p.outline(line.below, indent+stem)
+	}
+}
+
+type treeWriter struct {
+	who  labels
+	read *client.ReadInfo
+}
+
+func (t treeWriter) since(then client.LogTime) string { return span(t.read.Passed(then, t.read.Now)) }
+
+func (t treeWriter) lock(l *client.BlockingLock) outline {
+	if l.Repeated {
+		return outline{text: l.Path + " again, which closes the cycle"}
+	}
+	o := outline{text: t.state(l) + onlyIf(l.Waiters > 0, "; "+counted(l.Waiters, "waiter"))}
+	for i := range l.Requests {
+		o.below = append(o.below, t.request(&l.Requests[i], l.Path))
+	}
+	if l.MoreRequests > 0 {
+		o.add(counted(l.MoreRequests, "more request"))
+	}
+	if a := l.Attempts; a.RefusedSince != 0 {
+		o.add("callers that do not wait have been refused for " + t.since(a.RefusedSince) + " (" + counted(a.Refused, "recent attempt") + ")")
+	}
+	return o
+}
+
+func (t treeWriter) state(l *client.BlockingLock) string {
+	var holders []string
+	for i := range l.Holders {
+		h := &l.Holders[i]
+		who := t.who.holder(h)
+		if h.Session == 0 {
+			who = "an ended session"
+		}
+		holders = append(holders, fmt.Sprintf("%s for %s (%v)", who, t.since(h.SinceTime), h.Mode))
+	}
+	held := "held by " + strings.Join(holders, ", ") + onlyIf(l.MoreHolders > 0, fmt.Sprintf(" and %d more", l.MoreHolders))
+	switch {
+	case l.Path == "":
+		return "Locks that you may not see"
+	case l.LockDelay != nil:
+		closed := "closed by a lock delay that ends " + until(l.LockDelay.Until, t.read.Now)
+		return l.Path + " is " + onlyIf(len(holders) > 0, held+", and ") + closed
+	case len(holders) == 0:
+		return l.Path + " is about to change hands"
+	default:
+		return l.Path + " is " + held
+	}
+}
+
+// request describes a request below the lock at path.
+func (t treeWriter) request(r *client.BlockedRequest, path string) outline {
+	w := &r.Waiter
+	o := outline{text: t.who.of(w.Session) + " has waited " + t.since(w.SinceTime) + onlyIf(w.Path != path, " for "+w.Path)}
+	o.text += " (" + onlyIf(w.Converts != 0, "to convert to ") + w.Mode.String() + ")"
+	o.text += onlyIf(len(w.And) > 0, ", together with "+otherLocks(w.And)) + onlyIf(r.Behind != 0, ", behind another request")
+	for i := range r.Holds {
+		o.below = append(o.below, t.lock(&r.Holds[i]))
+	}
+	if r.MoreHolds > 0 {
+		o.add(counted(r.MoreHolds, "more lock") + " that others want")
+	}
+	return o
+}
+
+// refusedShare formats how many of the recent attempts were refused, or returns "" if none was.
+func refusedShare(a client.Attempts) string {
+	if a.Refused == 0 {
+		return ""
+	}
+	all := a.Granted + a.Refused
+	return fmt.Sprintf("%d%% of %d", max(100*a.Refused/all, 1), all)
+}

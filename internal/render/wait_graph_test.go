@@ -1,0 +1,51 @@
+package render
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+)
+
+func TestWaitGraphIsATree(t *testing.T) {
+	const minute = client.LogTime(time.Minute)
+	heldBy := func(id client.SessionID) []client.GrantInfo {
+		return []client.GrantInfo{{Session: id, Mode: client.ModeExclusive, SinceTime: minute}}
+	}
+	waits := func(id client.SessionID, path string, holds ...client.BlockingLock) []client.BlockedRequest {
+		return []client.BlockedRequest{{Waiter: client.WaiterInfo{Session: id, Path: path, Mode: client.ModeShared}, Holds: holds}}
+	}
+	inner := client.BlockingLock{Path: "/b", Holders: heldBy(2), Waiters: 1}
+	inner.Requests = waits(1, "/b", client.BlockingLock{Path: "/a", Repeated: true})
+	g := client.WaitGraph{
+		Read:     client.ReadInfo{Now: 5 * minute},
+		Sessions: []client.SessionInfo{{Session: 1, Label: "ci-7"}, {Session: 2, Label: "evil\n\x1b[2J"}},
+		Roots: []client.BlockingLock{
+			{Path: "/a", Deadlock: true, Holders: heldBy(1), Waiters: 5, MoreRequests: 3, Requests: waits(2, "/a", inner)},
+			{Path: "/key", Holders: heldBy(0), Attempts: client.Attempts{Refused: 91, RefusedSince: 3 * minute}},
+			{Path: "/c/d", LockDelay: &client.LockDelayInfo{Until: 6 * minute}, Waiters: 1, Requests: waits(3, "/c")},
+			{Waiters: 1, Requests: waits(4, "/e/f")},
+		},
+	}
+	var out strings.Builder
+	require.NoError(t, WriteWaitGraph(&out, Table, g, "/"))
+	require.Equal(t, `DEADLOCK: /a is held by ci-7 for 4m (exclusive); 5 waiters
+├─ evil\n\x1b[2J has waited 5m (shared)
+│  └─ /b is held by evil\n\x1b[2J for 4m (exclusive); 1 waiter
+│     └─ ci-7 has waited 5m (shared)
+│        └─ /a again, which closes the cycle
+└─ 3 more requests
+
+/key is held by an ended session for 4m (exclusive)
+└─ callers that do not wait have been refused for 2m (91 recent attempts)
+
+/c/d is closed by a lock delay that ends in 1m; 1 waiter
+└─ session 3 has waited 5m for /c (shared)
+
+Locks that you may not see; 1 waiter
+└─ session 4 has waited 5m for /e/f (shared)
+`, out.String())
+}
