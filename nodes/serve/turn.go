@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// maxTurn is how long a search keeps its slot for large replies before others may use it.
+	// maxTurn is how long a search keeps its slot for large replies before other principals may use it.
 	maxTurn = 25 * time.Millisecond
 	// stepsPerLook is the number of steps after which a turn looks at the clock.
 	stepsPerLook = 1024
@@ -34,17 +34,21 @@ type turn struct {
 func (t *turn) step() {
 	t.steps++
 	if t.steps%stepsPerLook == 0 && t.clock.Since(t.began) >= maxTurn {
-		t.end()
-		t.slots.Acquire(t.principal)
+		t.charge()
+		t.slots.Yield(t.principal)
 		t.began, t.counted = t.clock.Now(), 0
 	}
 }
 
 // end charges the current piece, and releases the slot.
 func (t *turn) end() {
+	t.charge()
+	t.slots.Release()
+}
+
+func (t *turn) charge() {
 	if t.account != nil {
 		now := t.clock.Now()
 		t.account.SettleWork(now.Sub(t.began), t.counted, now)
 	}
-	t.slots.Release()
 }

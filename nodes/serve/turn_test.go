@@ -18,19 +18,22 @@ func TestLongWorkLetsOthersInAndIsChargedInFull(t *testing.T) {
 		account := share.New(share.DefaultLimits(), func(string) bool { return false }).Enter("busy")
 		slots.Acquire("busy")
 		work := turn{slots: slots, clock: clock, principal: "busy", account: account, began: clock.Now()}
-		var served atomic.Bool
-		go func() {
-			slots.Acquire("other")
-			served.Store(true)
-			slots.Release()
-		}()
-		synctest.Wait()
+		served := map[string]*atomic.Bool{"busy": {}, "other": {}}
+		for _, principal := range []string{"busy", "other"} {
+			go func() {
+				slots.Acquire(principal)
+				served[principal].Store(true)
+				slots.Release()
+			}()
+			synctest.Wait()
+		}
 		for range time.Second / maxTurn {
 			clock.Advance(maxTurn)
 			for range stepsPerLook {
 				work.step()
 			}
-			require.True(t, served.Load())
+			require.True(t, served["other"].Load())
+			require.False(t, served["busy"].Load(), "unfinished answers of one principal would pile up")
 		}
 		work.end()
 		require.InDelta(t, 15, account.WorkDebt(clock.Now()).Seconds(), 0.1, "20 s for each second, less the burst and the time that has passed")

@@ -1,6 +1,9 @@
 package share
 
-import "sync"
+import (
+	"slices"
+	"sync"
+)
 
 // FairSemaphore lets a bounded number of goroutines work at once. Waiters are served round-robin by principal, so a
 // principal with a thousand waiters delays another principal by only one of them.
@@ -48,6 +51,26 @@ func (t *FairSemaphore) wait(principal string, ready chan struct{}) {
 func (t *FairSemaphore) Release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.pass()
+}
+
+// Yield lends the caller's slot to each other principal that waits, and returns when the caller has a slot again. The waiters of its own
+// principal do not overtake it, so a principal never has more unfinished work than there are slots.
+func (t *FairSemaphore) Yield(principal string) {
+	ready := make(chan struct{})
+	own := queue{principal, []chan struct{}{ready}}
+	t.mu.Lock()
+	if i := slices.IndexFunc(t.queues, func(q queue) bool { return q.principal == principal }); i >= 0 {
+		own.waiting = append(own.waiting, t.queues[i].waiting...)
+		t.queues = slices.Delete(t.queues, i, i+1)
+	}
+	t.queues = append(t.queues, own)
+	t.pass()
+	t.mu.Unlock()
+	<-ready
+}
+
+func (t *FairSemaphore) pass() {
 	if len(t.queues) == 0 {
 		t.free++
 		return
