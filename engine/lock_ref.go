@@ -33,6 +33,31 @@ func (s *FilteredView) ClientOf(id SessionID) *Client {
 	return nil
 }
 
+// Clients yields the clients of all sessions by number, and returns how many there are. It serves to replace many calls of ClientOf.
+// It includes hidden sessions, so the caller must use only those that the principal has seen.
+func (s *FilteredView) Clients() (all iter.Seq2[SessionID, *Client], n int) {
+	return func(yield func(SessionID, *Client) bool) {
+		for id, record := range s.view.sessions.All() {
+			if !yield(id, record.client) {
+				return
+			}
+		}
+	}, s.view.sessions.Len()
+}
+
+// GrantEnds is like Clients for LeaseEnd: it yields the session of each grant, with the grant's end or 0.
+func (s *FilteredView) GrantEnds() (all iter.Seq2[SessionID, LogTime], n int) {
+	return func(yield func(SessionID, LogTime) bool) {
+		for _, l := range s.view.locks.All() {
+			for g := range l.holders.all() {
+				if !yield(g.session, g.terms().until) {
+					return
+				}
+			}
+		}
+	}, max(int(s.view.grants), s.view.locks.Len())
+}
+
 // Used reports whether the lock is held, waited for, under a lock delay, or has a value.
 func (r LockRef) Used() bool { return r.l.used() }
 

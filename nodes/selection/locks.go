@@ -2,6 +2,8 @@ package selection
 
 import (
 	"math"
+	"slices"
+	"sync"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
@@ -32,18 +34,39 @@ func (s *Searcher) involved(m *lockstepv1.LockSearch) func(engine.SessionID) boo
 	if only == 0 && f.client.empty() && f.host.empty() {
 		return nil
 	}
-	var last engine.SessionID // neighbouring locks often have the same holder
+	matches := s.matcher(&f)
+	var last engine.SessionID // neighboring locks often have the same holder
 	var matched bool
 	return func(id engine.SessionID) bool {
 		s.Step()
-		if only != 0 && id != only {
-			return false
-		}
 		if id != last {
-			c := s.View.ClientOf(id)
-			last, matched = id, c != nil && f.isClient(c) && f.isHost(id, c)
+			last, matched = id, (only == 0 || id == only) && matches(id)
 		}
 		return matched
+	}
+}
+
+// matcher returns a function that applies a filter to a session; see recordsPerLookup.
+func (s *Searcher) matcher(f *clientFilter) func(engine.SessionID) bool {
+	clients, n := s.View.Clients()
+	lookups := n / recordsPerLookup
+	matching := sync.OnceValue(func() (ids []engine.SessionID) {
+		for id, c := range clients {
+			s.Step()
+			if f.matches(id, c) {
+				ids = append(ids, id)
+			}
+		}
+		return ids
+	})
+	return func(id engine.SessionID) bool {
+		if lookups > 0 {
+			lookups--
+			c := s.View.ClientOf(id)
+			return c != nil && f.matches(id, c)
+		}
+		_, found := slices.BinarySearch(matching(), id)
+		return found
 	}
 }
 

@@ -19,6 +19,10 @@ type Searcher struct {
 	Step func()
 }
 
+// recordsPerLookup decides when one pass over a tree replaces further lookups in it: after one lookup for so many records. Lookups
+// in random order miss the processor's caches, and cost several times as much for each record.
+const recordsPerLookup = 16
+
 // Leader knows what the log does not say about sessions. Its methods return zero for what is unknown, or hidden from the principal.
 type Leader interface {
 	// Heard returns the time since a session's last heartbeat.
@@ -33,11 +37,10 @@ type clientFilter struct {
 	leader       Leader
 }
 
-func (f *clientFilter) isClient(c *engine.Client) bool {
-	return f.client.in(c.Label) || f.client.in(c.Principal)
-}
-
-func (f *clientFilter) isHost(id engine.SessionID, c *engine.Client) bool {
+func (f *clientFilter) matches(id engine.SessionID, c *engine.Client) bool {
+	if !f.client.in(c.Label) && !f.client.in(c.Principal) {
+		return false
+	}
 	if f.host.empty() || f.host.in(hostIn(c.Label)) {
 		return true
 	}

@@ -3,6 +3,7 @@ package selection
 import (
 	"iter"
 	"math"
+	"sync"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -21,25 +22,25 @@ func (s *Searcher) Sessions(candidates iter.Seq[engine.SessionInfo], request *lo
 	m := request.GetSearch()
 	best := ranking[engine.SessionID]{page: window{int(m.GetSkip()), limit}}
 	f := clientFilter{newPattern(m.GetClient()), newPattern(m.GetHost()), s.Leader}
-	total := 0
+	total, ends := 0, s.leaseEnds(m.GetEnding())
 	for info := range candidates {
 		s.Step()
 		c := engine.Client{Principal: info.Principal, Label: info.Label, Lease: info.Lease}
-		if info.Lease && request.GetWithoutLeases() || !f.isClient(&c) || !f.isHost(info.ID, &c) || m.GetEnding() && !s.Ending(&info) {
+		if info.Lease && request.GetWithoutLeases() || !f.matches(info.ID, &c) || m.GetEnding() && !ending(&info, s.remaining(&info, ends)) {
 			continue
 		}
 		total++
 		if uint64(info.ID) > request.GetAfter() {
-			best.offer(info.ID, s.sessionRank(&info, m.GetOrder()))
+			best.offer(info.ID, s.sessionRank(&info, m.GetOrder(), ends))
 		}
 	}
 	return best.found(total)
 }
 
-func (s *Searcher) sessionRank(info *engine.SessionInfo, order lockstepv1.SessionSearch_Order) rank {
+func (s *Searcher) sessionRank(info *engine.SessionInfo, order lockstepv1.SessionSearch_Order, ends leaseEnds) rank {
 	switch order {
 	case lockstepv1.SessionSearch_ORDER_REMAINING:
-		remaining := s.remaining(info)
+		remaining := s.remaining(info, ends)
 		if ending(info, remaining) {
 			return rank{0, int64(remaining)}
 		}
@@ -55,7 +56,9 @@ func (s *Searcher) sessionRank(info *engine.SessionInfo, order lockstepv1.Sessio
 }
 
 // Ending reports whether a session or lease is about to end.
-func (s *Searcher) Ending(info *engine.SessionInfo) bool { return ending(info, s.remaining(info)) }
+func (s *Searcher) Ending(info *engine.SessionInfo) bool {
+	return ending(info, s.remaining(info, s.View.LeaseEnd))
+}
 
 func ending(info *engine.SessionInfo, remaining time.Duration) bool {
 	if info.Lease || info.Left { // nobody is expected to send heartbeats
@@ -65,15 +68,41 @@ func ending(info *engine.SessionInfo, remaining time.Duration) bool {
 }
 
 // remaining returns the time until a session or lease ends, unless its client acts.
-func (s *Searcher) remaining(info *engine.SessionInfo) time.Duration {
+func (s *Searcher) remaining(info *engine.SessionInfo, ends leaseEnds) time.Duration {
 	switch {
 	case info.State == engine.SessionExpired:
 		return 0
 	case !info.Lease:
 		return max(info.TTL-max(info.Silence, s.Leader.Heard(info.ID)), 0)
 	}
-	if end := s.View.LeaseEnd(info.ID); end != 0 {
+	if end := ends(info.ID); end != 0 {
 		return max(end.Sub(s.Now), 0)
 	}
 	return forever
+}
+
+// leaseEnds returns the end of a lease, or 0.
+type leaseEnds func(engine.SessionID) engine.LogTime
+
+// leaseEnds suits many leases; see recordsPerLookup. With onlySoon, its function may return 0 for a lease that is not about to end.
+func (s *Searcher) leaseEnds(onlySoon bool) leaseEnds {
+	grants, n := s.View.GrantEnds()
+	lookups := n / recordsPerLookup
+	ends := sync.OnceValue(func() map[engine.SessionID]engine.LogTime {
+		all := map[engine.SessionID]engine.LogTime{}
+		for id, end := range grants {
+			s.Step()
+			if end != 0 && (!onlySoon || end.Sub(s.Now) <= endingWithin) {
+				all[id] = end
+			}
+		}
+		return all
+	})
+	return func(id engine.SessionID) engine.LogTime {
+		if lookups > 0 {
+			lookups--
+			return s.View.LeaseEnd(id)
+		}
+		return ends()[id]
+	}
 }
