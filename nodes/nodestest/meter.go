@@ -53,6 +53,9 @@ func (m *Meter) LoginFailed(protocol serve.Protocol) { m.count(protocol.String()
 // RedisError implements serve.Meter.
 func (m *Meter) RedisError(reason string) { m.count("error " + reason) }
 
+// AttemptRefused implements serve.Meter.
+func (*Meter) AttemptRefused(string) {}
+
 // Led does nothing.
 func (*Meter) Led(*engine.Engine, *replica.Applied, engine.LogTime) {}
 

@@ -78,4 +78,7 @@ func (c *keyChange) countAttempts(answer *engine.Keys) {
 
 func (s *Server) countRefusal(principal string, want engine.LockRequest, now engine.LogTime) {
 	s.attempts.Refuse(principal, want, now)
+	if s.meter != nil {
+		s.meter.AttemptRefused(want.Path)
+	}
 }

@@ -11,6 +11,8 @@ type Meter interface {
 	LoginFailed(protocol Protocol)
 	// RedisError counts an error reply of the Redis port. reason is one of a fixed set of words.
 	RedisError(reason string)
+	// AttemptRefused counts a request that found a lock taken and did not wait. Unlike the others, the leader calls it.
+	AttemptRefused(path string)
 }
 
 // Untimed stands for the duration of a request that lasts by design, such as a wait for a lock, or that got no answer.

@@ -25,6 +25,7 @@ type leaderMetrics struct {
 	acquired, held, queued     *prometheus.HistogramVec
 	waitsFailed, grantsEnded   *prometheus.CounterVec
 	leasesExpired              *prometheus.CounterVec
+	attemptsRefused            *prometheus.CounterVec
 	ignore                     ignored
 	labels                     *namespaceLabels
 	namespaces                 map[string]*namespace
@@ -67,6 +68,8 @@ func newLed(m *Metrics) leaderMetrics {
 			"grants of leases that ended: `released`, `hold_ended` after the TTL, `abandoned` or `broken`", "reason"), label[engine.EndReason]),
 		leasesExpired: m.counter("lockstep_leases_expired_total",
 			"grants of leases and Redis keys whose TTL ran out, except in `alerts.ignore`", namespaceLabel),
+		attemptsRefused: m.counter("lockstep_attempts_refused_total",
+			"requests that found a lock taken and did not wait: tries, leases, Terraform and Redis", namespaceLabel),
 		ignore:     m.ignore,
 		labels:     &namespaceLabels{named: map[string]bool{}},
 		namespaces: map[string]*namespace{},
@@ -105,6 +108,11 @@ func (m *Metrics) Led(_ *engine.Engine, a *replica.Applied, now engine.LogTime) 
 			}
 		}
 	}
+}
+
+// AttemptRefused implements serve.Meter.
+func (m *Metrics) AttemptRefused(path string) {
+	m.led.attemptsRefused.WithLabelValues(m.led.labels.of(namespaceOf(path))).Inc()
 }
 
 // decided counts a command and its result.

@@ -69,6 +69,8 @@ func TestMetricsOfALeader(t *testing.T) {
 		require.NoError(t, err)
 		_, err = waiter.Locks([]client.LockRequest{{Path: "/jobs/a"}, {Path: "/jobs/b"}}, client.WithWait(2*time.Second)).Acquire(ctx)
 		require.ErrorIs(t, err, client.ErrTimeout)
+		_, err = waiter.Lock("/jobs/a").TryAcquire(ctx)
+		require.ErrorIs(t, err, client.ErrHeld)
 		released := make(chan error, 1)
 		time.AfterFunc(10*time.Second, func() { released <- grant.Release(ctx) })
 		_, err = waiter.Lock("/jobs/a").Acquire(ctx)
@@ -79,6 +81,7 @@ func TestMetricsOfALeader(t *testing.T) {
 		for series, want := range map[string]float64{
 			`lockstep_acquire_duration_seconds_count{lock_namespace="/jobs"}`:             2,
 			`lockstep_queue_length_count{lock_namespace="/jobs"}`:                         2,
+			`lockstep_attempts_refused_total{lock_namespace="/jobs"}`:                     1,
 			`lockstep_hold_duration_seconds_count{lock_namespace="/jobs"}`:                1,
 			`lockstep_waits_failed_total{lock_namespace="/jobs",reason="wait_timed_out"}`: 1,
 			`lockstep_grants_ended_total{lock_namespace="/jobs",reason="released"}`:       1,
