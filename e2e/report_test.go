@@ -54,7 +54,7 @@ func TestReportHasNoSecrets(t *testing.T) {
 	dir, header := t.TempDir(), secret("the-collector")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "token"), []byte(secret("the-admin-port")), 0o600))
 	c := harness.StartCluster(t, harness.Options{
-		Redis: true, Serve: []string{"--log-level", "debug", "--admin-token", filepath.Join(dir, "token")},
+		Redis: true, Serve: []string{"--log-level", "debug", "--operators", "operator", "--admin-token", filepath.Join(dir, "token")},
 		Before: func(c *harness.Cluster) {
 			for _, n := range c.Nodes {
 				n.Enter = []string{"/usr/bin/env", "OTEL_EXPORTER_OTLP_HEADERS=api-key=" + header}
@@ -101,6 +101,10 @@ func TestReportHasNoSecrets(t *testing.T) {
 	assert.Contains(t, run(0, "report "+healthy), "Saved "+healthy)
 	assert.NotContains(t, check(healthy), "missing.txt")
 	assert.Contains(t, run(64, "report "+healthy), "exists")
+	guest := filepath.Join(dir, "guest")
+	succeedIn(t, dir, harness.Binary(t, "lockstepd"), "certs", "client", "guest", "--authority", filepath.Join(c.Data, "pki"), "--dir", guest)
+	asGuest := " --ca " + guest + "/ca.pem --cert " + guest + "/client.pem --key " + guest + "/client-key.pem"
+	assert.Contains(t, run(77, "report "+outage+asGuest), "not an operator")
 
 	for _, n := range c.Followers(node) {
 		n.Kill(t)

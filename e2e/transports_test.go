@@ -62,6 +62,7 @@ func TestStatusThroughATunnel(t *testing.T) {
 	require.Contains(t, out, " answers through "+follower.Name)
 	require.NotContains(t, out, "no answer")
 	require.Contains(t, out, "leads and a quorum answers")
+	require.Contains(t, ends(t, c, 0, "report", t.TempDir(), "--transport", "tcp", "--endpoints", follower.Listen), "Saved")
 }
 
 // TestStrangersCannotTakeTheFileDescriptorsOfTheLog opens more sockets than a node may have files, while its log needs new ones.

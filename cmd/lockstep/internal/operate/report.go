@@ -43,6 +43,8 @@ type nodeReport struct {
 	err     error
 }
 
+func (n nodeReport) reached() bool { return n.err == nil || errors.Is(n.err, client.ErrNotPermitted) }
+
 func reportCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "report [FILE | DIRECTORY | -]",
@@ -114,23 +116,17 @@ func reportFile(to string, out cli.Output) (string, error) {
 	return to, nil
 }
 
-// fetchReports asks all members at once. It fails only if none has sent its report.
+// fetchReports fails only if no node has sent its report.
 func fetchReports(ctx context.Context, conn *cli.Connector, out cli.Output) ([]nodeReport, error) {
 	c, err := conn.Open(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	members := c.Members()
-	nodes := make([]nodeReport, len(members))
-	var fetching sync.WaitGroup
-	for i, m := range members {
-		fetching.Go(func() {
-			files, err := fetchReport(ctx, c, m.Address)
-			nodes[i] = nodeReport{Node: m.Node, files: files, err: err}
-		})
+	nodes := askMembers(ctx, c)
+	if !slices.ContainsFunc(nodes, nodeReport.reached) {
+		nodes = askEndpoints(ctx, c, conn.Locate().Endpoints, nodes)
 	}
-	fetching.Wait()
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -141,7 +137,7 @@ func fetchReports(ctx context.Context, conn *cli.Connector, out cli.Output) ([]n
 		}
 		if n.err != nil {
 			nodes[i].Problem = cli.Message(n.err)
-			out.Notef("%s is left out: %s", n.Node, nodes[i].Problem)
+			out.Notef("no report from %s: %s", n.Node, nodes[i].Problem)
 		}
 	}
 	if none {
@@ -150,6 +146,32 @@ func fetchReports(ctx context.Context, conn *cli.Connector, out cli.Output) ([]n
 		}
 	}
 	return nodes, nil
+}
+
+func askMembers(ctx context.Context, c *client.Client) []nodeReport {
+	members := c.Members()
+	nodes := make([]nodeReport, len(members))
+	var fetching sync.WaitGroup
+	for i, m := range members {
+		fetching.Go(func() {
+			files, err := fetchReport(ctx, c, m.Address)
+			nodes[i] = nodeReport{Node: m.Node, files: files, err: err}
+		})
+	}
+	fetching.Wait()
+	return nodes
+}
+
+// askEndpoints appends the answers at the configured endpoints, which may be tunnels or load balancers.
+func askEndpoints(ctx context.Context, c *client.Client, endpoints []string, nodes []nodeReport) []nodeReport {
+	for _, endpoint := range endpoints {
+		if slices.ContainsFunc(c.Members(), func(m client.Member) bool { return m.Address == endpoint }) {
+			continue
+		}
+		files, err := fetchReport(ctx, c, endpoint)
+		nodes = append(nodes, nodeReport{Node: "at-" + strings.ReplaceAll(endpoint, ":", "-"), files: files, err: err})
+	}
+	return nodes
 }
 
 func fetchReport(ctx context.Context, c *client.Client, address string) ([]*zip.File, error) {
