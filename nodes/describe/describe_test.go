@@ -118,7 +118,7 @@ func (s *situation) facts(t *testing.T) Facts {
 	return f
 }
 
-// The golden file has each line only in the first situation that produces it.
+// Where a sentence repeats, the golden file names the first situation that has it.
 func TestSentences(t *testing.T) {
 	var out strings.Builder
 	first := map[string]string{}

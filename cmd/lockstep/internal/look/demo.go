@@ -2,6 +2,7 @@ package look
 
 import (
 	"errors"
+
 	"github.com/spf13/cobra"
 
 	"lockstep/cmd/lockstep/internal/cli"
