@@ -8,9 +8,10 @@ import (
 const (
 	// MaxLinkBytes is the length of the longest link.
 	MaxLinkBytes = 512
-	// TraceContextBytes is the length of a trace context. Its first TraceIDBytes are the ID of the trace.
+	// TraceContextBytes is the length of a trace context.
 	TraceContextBytes = 25
-	TraceIDBytes      = 16
+	// TraceIDBytes is the length of the trace ID, with which a trace context begins.
+	TraceIDBytes = 16
 	// MaxSources is how many holders of one lock keep their sources. It bounds the lock's record, and its size in a listing.
 	MaxSources = 1000
 

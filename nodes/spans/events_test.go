@@ -18,7 +18,9 @@ func TestWaiterLinksOnlyToHoldersThatItMayRead(t *testing.T) {
 		r, e := newRecording(), engine.New(engine.DefaultConfig(1))
 		tracer := spans.New(r.provider, clocks.Steady(), func() bool { return true })
 		request := func(n uint64) engine.Request { return engine.Request{Session: 1, Incarnation: 1, Sequence: n} }
-		source := func() *engine.Source { return &engine.Source{TraceContext: string(acquireFrame(r.job(t)).GetTraceContext())} }
+		source := func() *engine.Source {
+			return &engine.Source{TraceContext: string(acquireFrame(r.job(t)).GetTraceContext())}
+		}
 		for i, command := range []engine.Command{
 			&engine.BecomeLeader{Node: "n1", Term: 1},
 			&engine.OpenSession{SecretHash: [32]byte{1}, Principal: "ops", TTL: time.Minute, Grace: 10 * time.Second},
