@@ -101,7 +101,7 @@ func (q *request) acquireLargeSlot(operator bool) {
 	s := q.server
 	for {
 		s.largeSlots.Acquire(q.Principal())
-		if operator {
+		if operator || q.shared != nil {
 			return
 		}
 		behind := q.conn.account.WorkDebt(s.clocks.Mono.Now())

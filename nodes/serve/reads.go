@@ -93,6 +93,8 @@ func (q *request) read() {
 	case problem != nil:
 		q.conn.account.SettleWork(0, counted, q.server.clocks.Mono.Now())
 		q.fail(problem)
+	case isSearch(q.frame):
+		q.answerSearch(counted)
 	case class == large:
 		q.answerLarge(counted)
 	case class == search:
@@ -160,6 +162,9 @@ func (q *request) linearizable() *lockstepv1.Problem {
 // answerRead answers from the state that this node has now, if the principal may read the request's path in it.
 func (q *request) answerRead() {
 	defer q.recoverPanic()
+	if q.group != nil {
+		q.server.searchGroups.seal(q.group)
+	}
 	if q.row.consistency == asRequested {
 		q.view = q.newView()
 	}
@@ -168,6 +173,10 @@ func (q *request) answerRead() {
 	}
 	if refused := q.checkReadAccess(); refused != nil {
 		q.refuse(refused)
+		return
+	}
+	if q.shared != nil {
+		q.reply(&lockstepv1.NodeFrame{Body: q.shared.GetBody()})
 		return
 	}
 	q.row.answer(q)

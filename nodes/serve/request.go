@@ -44,6 +44,9 @@ type request struct {
 	searched time.Duration
 	// turn is set while a large request is answered.
 	turn *turn
+	// group is set in the first of several equal searches. The others get its answer as shared.
+	group  *searchGroup
+	shared *lockstepv1.NodeFrame
 	// expected is set if the answer may be sent in the order of the request's session; see expect.
 	expected bool
 	// polls is ChangeKeys.Polls. It is not written to the log.

@@ -109,7 +109,7 @@ func searchLocks(q *request) {
 		}
 	}
 	out.Sessions = q.describeMentioned(mentioned)
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: out}})
+	q.replyFound(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: out}})
 }
 
 // addDemand adds the oldest waiter and the recent attempts to a lock that the principal may read.
@@ -145,5 +145,5 @@ func searchSessions(q *request) {
 		}
 		out.Sessions = append(out.Sessions, describe(&sessions[i]))
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionList{SessionList: out}})
+	q.replyFound(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionList{SessionList: out}})
 }

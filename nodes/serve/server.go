@@ -160,6 +160,8 @@ type Server struct {
 	largeSlots *share.FairSemaphore
 	proofs     proofs
 	surveys    surveys
+	// searchGroups lets equal searches share one answer.
+	searchGroups searchGroups
 	// backupLock is held while the node writes a backup.
 	backupLock chan struct{}
 	// report and meter may be nil. reporting is set while a client receives a report.

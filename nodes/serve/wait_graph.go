@@ -22,7 +22,7 @@ func getWaitGraph(q *request) {
 	out := wire.WaitGraph(&graph)
 	out.Info = q.view.info
 	out.Sessions = q.describeMentioned(q.completeTrees(out.GetRoots(), graph.Roots, nil))
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_WaitGraph{WaitGraph: out}})
+	q.replyFound(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_WaitGraph{WaitGraph: out}})
 }
 
 // completeTrees adds the attempts and marks the leases in the translation of trees. It appends their sessions to mentioned.
