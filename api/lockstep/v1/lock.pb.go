@@ -2065,7 +2065,7 @@ type Event struct {
 	ClockNs int64 `protobuf:"varint,90,opt,name=clock_ns,json=clockNs,proto3" json:"clock_ns,omitempty"`
 	// session is the number of a lease.
 	Lease bool `protobuf:"varint,91,opt,name=lease,proto3" json:"lease,omitempty"`
-	// Only in watches, with QUEUED and GRANTED: the label of the session.
+	// Only in watches, with events of waits, grants and sessions: the label of the session.
 	Label         string `protobuf:"bytes,92,opt,name=label,proto3" json:"label,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

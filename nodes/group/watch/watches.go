@@ -249,8 +249,8 @@ func (p *pump) give(w *watch, e *engine.Event, message *lockstepv1.Event) *locks
 	}
 	if message == nil {
 		message = wire.Event(e)
-		if e.Client != nil && (e.Kind == engine.EventQueued || e.Kind == engine.EventGranted) {
-			message.Label = e.Client.Label // listings show it, too, to every principal that may read the lock
+		if e.Client != nil && (e.Mode != 0 || e.Path == "") {
+			message.Label = e.Client.Label // listings show it, too, to every principal that gets this event
 		}
 		if at := p.hub.clock(e.Time); !at.IsZero() {
 			message.ClockNs = at.UnixNano()
