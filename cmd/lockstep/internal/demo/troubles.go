@@ -20,7 +20,7 @@ const (
 func (d *Demo) blockedDeployments(ctx context.Context) error {
 	var deployments sync.WaitGroup
 	defer deployments.Wait()
-	return d.as(ctx, label("dana", "db", 1, "migrate"), func(s *client.Session) error {
+	return d.as(ctx, label("dba", "db", 1, "migrate"), func(s *client.Session) error {
 		return s.Lock(Schema, jobLink()).Do(ctx, func(held context.Context, g *client.Grant) error {
 			d.Notef("a migration hangs, and holds up the deployments")
 			for runner := 7; runner <= 10 && held.Err() == nil; runner++ {
@@ -50,7 +50,7 @@ func (d *Demo) deployment(ctx context.Context, runner int) error {
 
 // deadlock lets two transfers lock the same accounts in opposite orders.
 func (d *Demo) deadlock(ctx context.Context) error {
-	accounts := [2]string{Root + "/accounts/alice", Root + "/accounts/bob"}
+	accounts := [2]string{Root + "/accounts/1017", Root + "/accounts/2048"}
 	var errs [2]error
 	var transfers, first sync.WaitGroup
 	first.Add(len(accounts))
