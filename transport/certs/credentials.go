@@ -153,6 +153,9 @@ func (c *Credentials) UnverifiedServerTLS(protocol string) *tls.Config {
 	return cfg
 }
 
+// Roots returns the trusted authorities as a new pool.
+func (c *Credentials) Roots() *x509.CertPool { return c.roots.Clone() }
+
 // ClientTLS returns a configuration for dialing. It requires TLS 1.3 and accepts only nodes of the
 // trusted authorities. A handshake with any other peer fails with one of this package's errors.
 func (c *Credentials) ClientTLS(protocol string) *tls.Config {

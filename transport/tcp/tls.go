@@ -51,15 +51,16 @@ type serving struct {
 func (m mutualTLS) serverConfig() *tls.Config {
 	own, last := m.auth.Credentials(), m.last.Load()
 	if last == nil || last.own != own {
-		last = &serving{own, m.withHTTP(fullRecords(own.UnverifiedServerTLS(Protocol)))}
+		last = &serving{own, m.withHTTP(fullRecords(own.UnverifiedServerTLS(Protocol)), own)}
 		m.last.Store(last)
 	}
 	return last.cfg
 }
 
 // withHTTP makes cfg switch to another configuration for dialers that speak HTTP.
-func (m mutualTLS) withHTTP(cfg *tls.Config) *tls.Config {
+func (m mutualTLS) withHTTP(cfg *tls.Config, own *certs.Credentials) *tls.Config {
 	forHTTP := gatewayConfig(cfg, "h2", "http/1.1", "http/1.0")
+	forHTTP.ClientCAs = own.Roots() // or a browser would ask its user to choose among unrelated certificates
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if m.auth.HasGateway() && speaksHTTP(hello) {
 			return forHTTP, nil
