@@ -135,14 +135,14 @@ test: service ## before each commit: the quick unit and end-to-end tests; needs 
 # docs/testing.md says what each part checks.
 .PHONY: ci
 ci: export CI := true
-ci: test generate-check lint properties e2e-ci race-ci wasip1 sim-ci plans mutants-ci tla-ci ## the gate: the same verdict for the same commit
+ci: test generate-check page-check lint properties e2e-ci race-ci wasip1 sim-ci plans mutants-ci tla-ci ## the gate: the same verdict for the same commit
 
 .PHONY: nightly nightly-tests nightly-sim nightly-real
 nightly: nightly-tests nightly-sim nightly-real ## all that is slow or statistical, or needs other programs (`.ci/install nightly`)
 nightly-tests nightly-real: STRICT := 1
 nightly-tests: unit race probes cover fuzz alerts mypy ## its first part: all tests within one process
 nightly-sim: mutants reaches sim-nightly tla tla-trace ## its second part: the simulator and the specifications
-nightly-real: e2e redis-clients chaos-nightly package ## its third part: real processes, other languages and servers
+nightly-real: e2e browser redis-clients chaos-nightly package ## its third part: real processes, other languages and servers
 
 .PHONY: properties
 properties: ## the long property tests of the engine, against both of its models
@@ -524,6 +524,30 @@ generate: $(BUF) ## regenerate the protobuf code with the pinned tools, and what
 .PHONY: generate-check
 generate-check: generate ## fail when the generated code differs from what is committed
 	@git diff --exit-code --stat -- api '*.gen.go' && [ -z "$$(git ls-files --others --exclude-standard -- api '*.gen.go')" ] || { echo 'generated code is stale: commit what make generate wrote'; exit 1; }
+
+PAGE := gateway/page
+PAGE_TOOLS := $(PAGE)/node_modules/.package-lock.json
+$(PAGE_TOOLS): $(PAGE)/package.json $(PAGE)/package-lock.json
+	cd $(PAGE) && npm ci --ignore-scripts --no-audit --no-fund
+
+.PHONY: page
+page: $(PAGE_TOOLS) $(BUF) ## format the web page's source, check its types against the API, and build the bundle (needs npm)
+	$(BUF) generate --template $(PAGE)/buf.gen.yaml
+	cd $(PAGE) && npx prettier --log-level warn --write build.mjs src test '!src/gen' && npx tsc && node build.mjs
+
+.PHONY: page-check
+page-check: page ## fail when the page's bundle differs from what is committed
+	@git diff --exit-code --stat -- $(PAGE) || { echo 'the page is stale: commit what make page wrote'; exit 1; }
+
+browser screenshots: export LOCKSTEP_E2E_BIN := $(abspath $(BIN))
+
+.PHONY: browser
+browser: service $(PAGE_TOOLS) ## test the page in headless Chromium, against real clusters (needs chromium, nginx and openssl)
+	cd $(PAGE) && node --test --test-concurrency=1 --test-reporter=spec test/*.test.mjs
+
+.PHONY: screenshots
+screenshots: service $(PAGE_TOOLS) ## photograph each view of the page in five situations into bin/screenshots, and time it
+	cd $(PAGE) && node test/screenshots.mjs '$(abspath $(BIN))/screenshots'
 
 .PHONY: vulncheck
 vulncheck: ## look for known vulnerabilities in the dependencies (asks vuln.go.dev)

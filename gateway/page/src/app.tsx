@@ -1,0 +1,171 @@
+import type { FunctionComponent } from "preact";
+import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
+import { asFailure, call, check, probe, read } from "./api";
+import { isPassword, randomSecret, secret, setSecret } from "./credentials";
+import { counted, second, sentence } from "./format";
+import { Login } from "./login";
+import { Badge, Empty, Icon, Notice } from "./parts";
+import { type Polled, usePoll } from "./poll";
+import { address, type Query, replace, route } from "./route";
+import type * as v1 from "./v1";
+import { Cluster } from "./views/cluster";
+import { Deadlocks } from "./views/deadlocks";
+import { Events } from "./views/events";
+import { Graph } from "./views/graph";
+import { Lock } from "./views/lock";
+import { Locks } from "./views/locks";
+import { Sessions } from "./views/sessions";
+import { Stuck } from "./views/stuck";
+
+export interface ViewProps {
+  query: Query;
+  cluster: Polled<v1.ClusterJson | undefined>;
+}
+
+const views: { name: string; tab?: string; View: FunctionComponent<ViewProps> }[] = [
+  { name: "", tab: "Stuck", View: Stuck },
+  { name: "locks", tab: "Locks", View: Locks },
+  { name: "lock", View: Lock },
+  { name: "graph", tab: "Graph", View: Graph },
+  { name: "deadlocks", tab: "Deadlocks", View: Deadlocks },
+  { name: "sessions", tab: "Sessions", View: Sessions },
+  { name: "events", tab: "Events", View: Events },
+  { name: "cluster", tab: "Cluster", View: Cluster },
+];
+
+/** redeem turns a ticket of `lockstep page` into a key (see loopback.Tickets). A used or forged ticket logs nobody out. */
+async function redeem(ticket: string): Promise<void> {
+  const key = `${encodeURIComponent(ticket)}.${randomSecret()}`;
+  const failure = await check(key).catch(asFailure);
+  if (failure?.code !== "unauthenticated") {
+    setSecret(key);
+  }
+  replace({ ticket: "" });
+}
+
+export function App() {
+  const { ticket } = route.use().query;
+  const key = secret.use(); // nothing that one principal has loaded stays for the next
+  useLayoutEffect(() => void (ticket && redeem(ticket)), [ticket]);
+  return ticket ? <main class="loading">Connecting…</main> : <Frame key={key} />;
+}
+
+function Frame() {
+  const cluster = usePoll(async () => (await call("ClusterService/GetCluster", {})).cluster, 3 * second);
+  return cluster.failure?.code === "unauthenticated" ? <Login failure={cluster.failure} /> : <Page cluster={cluster} />;
+}
+
+function Page({ cluster }: Pick<ViewProps, "cluster">) {
+  const { view, query } = route.use();
+  const main = useRef<HTMLElement>(null);
+  usePoll(probe, second);
+  useLayoutEffect(() => {
+    main.current?.focus({ preventScroll: true });
+    scrollTo(0, 0);
+  }, [view, query.path]);
+  const View = views.find((v) => v.name === view)?.View;
+  const critical = view !== "cluster" && !cluster.failure && cluster.data?.findings?.find((f) => f.critical);
+  return (
+    <>
+      <header>
+        <div class="bar">
+          <a class="brand" href={address("")}>
+            <Icon name="lock" /> Lockstep
+          </a>
+          <a class="health" href={address("cluster")}>
+            {cluster.data?.name} <Health cluster={cluster} />
+          </a>
+          <Search />
+          <Account />
+        </div>
+        <nav>
+          {views.map(
+            (v) =>
+              v.tab && (
+                <a href={address(v.name)} aria-current={v.name === view && "page"}>
+                  {v.tab}
+                </a>
+              ),
+          )}
+        </nav>
+      </header>
+      <main ref={main} tabIndex={-1}>
+        {critical && (
+          <Notice tone="bad">
+            {sentence(critical.what)} <a href={address("cluster")}>What to do</a>
+          </Notice>
+        )}
+        {View ? (
+          <View key={query.path} query={query} cluster={cluster} />
+        ) : (
+          <Empty title="This address has no view">Choose one above.</Empty>
+        )}
+      </main>
+    </>
+  );
+}
+
+function Health({ cluster: { data, failure } }: Pick<ViewProps, "cluster">) {
+  if (failure) return <Badge tone="bad">no answer</Badge>;
+  if (!data) return <Badge>connecting</Badge>;
+  if (!data.leader) return <Badge tone="bad">no quorum</Badge>;
+  if (!data.findings) return <Badge tone="good">healthy</Badge>;
+  return <Badge tone={data.findings[0].critical ? "bad" : "warn"}>{counted(data.findings.length, "problem")}</Badge>;
+}
+
+function Search() {
+  const input = useRef<HTMLInputElement>(null);
+  useEffect(() => {
+    function focus(event: KeyboardEvent): void {
+      if (event.key === "/" && !(event.target instanceof HTMLInputElement)) {
+        event.preventDefault();
+        input.current?.focus();
+      }
+    }
+    addEventListener("keydown", focus);
+    return () => removeEventListener("keydown", focus);
+  }, []);
+  function submit(event: Event): void {
+    event.preventDefault();
+    location.hash = address("locks", { search: input.current!.value.trim() });
+    input.current!.value = "";
+  }
+  return (
+    <form role="search" onSubmit={submit}>
+      <input ref={input} type="search" aria-label="Find a lock" aria-keyshortcuts="/" placeholder="Find a lock" autocapitalize="off" />
+      <kbd aria-hidden="true">/</kbd>
+    </form>
+  );
+}
+
+const themeKey = "lockstep theme";
+document.documentElement.style.colorScheme = localStorage.getItem(themeKey) ?? "";
+
+/** toggleTheme switches between the system's theme and the other one. */
+function toggleTheme(): void {
+  const { style } = document.documentElement;
+  const other = matchMedia("(prefers-color-scheme: dark)").matches ? "light" : "dark";
+  style.colorScheme = style.colorScheme === other ? "" : other;
+  localStorage.setItem(themeKey, style.colorScheme);
+}
+
+function Account() {
+  const acl = usePoll(() => read("ClusterService/GetACL", {}), 60 * second).data?.acl;
+  return (
+    <div class="account">
+      {acl && (
+        <span title="The page shows what this principal may read.">
+          as <bdi>{acl.principal}</bdi>
+        </span>
+      )}
+      {isPassword(secret.value) && (
+        <button class="quiet" onClick={() => setSecret("")}>
+          Log out
+        </button>
+      )}
+      <button class="quiet" aria-label="Switch between light and dark" onClick={toggleTheme}>
+        <Icon name="theme" />
+      </button>
+    </div>
+  );
+}

@@ -1,0 +1,92 @@
+// Values print as they do on the command line (packages quote and render).
+import type * as v1 from "./v1";
+
+/** Control and formatting characters, except the joiners that some languages and emoji need. */
+const dangerous = /(?![\u200c\u200d])[\p{C}\p{Zl}\p{Zp}]/gu;
+
+/** escape makes the characters visible that could hide or reorder text. */
+export function escape(text: string): string {
+  return text.replace(dangerous, (character) => {
+    const code = character.codePointAt(0)!;
+    const hex = (digits: number) => code.toString(16).padStart(digits, "0");
+    if (code < 0x80) {
+      return character === "\n" ? "\\n" : `\\x${hex(2)}`;
+    }
+    return code <= 0xffff ? `\\u${hex(4)}` : `\\U${hex(8)}`;
+  });
+}
+
+/** quote returns the text as one literal argument for a shell. */
+function quote(text: string): string {
+  if (/^[\w/.,:@%+-]+$/.test(text)) {
+    return text;
+  }
+  if (escape(text) === text) {
+    return `'${text.replaceAll("'", "'\\''")}'`;
+  }
+  return `$'${escape(text.replace(/['\\]/g, "\\$&"))}'`;
+}
+
+/** command returns a command line. The path can come from an address that a stranger has sent, so it must not become a flag. */
+export function command(name: string, path = "", flags: Record<string, string | boolean | undefined> = {}): string {
+  const words = ["lockstep", name];
+  if (path.startsWith("/")) {
+    words.push(quote(path));
+  }
+  for (const [flag, value] of Object.entries(flags)) {
+    if (value) {
+      words.push(value === true ? `--${flag}` : `--${flag} ${quote(value)}`);
+    }
+  }
+  return words.join(" ");
+}
+
+export const count = (n: number | string = 0) => Number(n).toLocaleString("en-US");
+
+export const counted = (n: number | string = 0, one: string, many = `${one}s`) => `${count(n)} ${Number(n) === 1 ? one : many}`;
+
+/** ms converts the API's nanoseconds to milliseconds, the unit of all times in this page. */
+export const ms = (ns = "0") => Number(ns) / 1e6;
+
+export const second = 1000;
+export const minute = 60 * second;
+export const hour = 60 * minute;
+export const day = 24 * hour;
+
+export function duration(time: number): string {
+  function inUnits(large: number, largeName: string, small: number, smallName: string): string {
+    const rest = Math.floor((time % large) / small);
+    return `${Math.floor(time / large)}${largeName}${rest ? rest + smallName : ""}`;
+  }
+  if (time < second) return `${Math.max(0, Math.floor(time))}ms`;
+  if (time < 10 * second) return `${Math.floor(time / 100) / 10}s`;
+  if (time < minute) return `${Math.floor(time / second)}s`;
+  if (time < hour) return inUnits(minute, "m", second, "s");
+  if (time < day) return inUnits(hour, "h", minute, "m");
+  return inUnits(day, "d", hour, "h");
+}
+
+const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const calendar = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "long" });
+
+export const timeOfDay = (unix: number) => clock.format(unix);
+export const dateAndTime = (unix: number) => calendar.format(unix);
+
+export function size(bytes: number): string {
+  const power = Math.min(4, Math.floor(Math.log10(Math.max(bytes, 1)) / 3));
+  return `${Number((bytes / 1000 ** power).toPrecision(3))} ${["B", "kB", "MB", "GB", "TB"][power]}`;
+}
+
+/** words turns END_REASON_SESSION_EXPIRED into "session expired". */
+export const words = (value = "") =>
+  value
+    .replace(/^(MODE|END_REASON|EVENT_KIND)_/, "")
+    .replaceAll("_", " ")
+    .toLowerCase();
+
+export const modeOf = (of: { mode?: v1.ModeJson; permits?: number }) => (of.permits ? counted(of.permits, "permit") : words(of.mode));
+
+/** sentence makes a sentence of a message. It leaves a first word such as "n1" as it is. */
+export const sentence = (text = "") => text.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase()).replace(/([^.])$/, "$1.");
+
+export const fromBase64 = (data = "") => new TextDecoder().decode(Uint8Array.from(atob(data), (byte) => byte.charCodeAt(0)));

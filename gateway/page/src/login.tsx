@@ -1,0 +1,54 @@
+import { useState } from "preact/hooks";
+import { asFailure, check, type Failure } from "./api";
+import { secret, setSecret } from "./credentials";
+import { sentence } from "./format";
+import { Command, Icon, Notice } from "./parts";
+
+export const Login = ({ failure }: { failure: Failure }) => (
+  <main class="login card">
+    <h1>
+      <Icon name="lock" /> Lockstep
+    </h1>
+    {failure.reason === "no_key" ? <p>{sentence(failure.message)}</p> : <PasswordForm ended={secret.value && failure.message} />}
+  </main>
+);
+
+function PasswordForm({ ended }: { ended: string }) {
+  const [password, setPassword] = useState("");
+  const [problem, setProblem] = useState(ended);
+  const [busy, setBusy] = useState(false);
+
+  async function submit(event: Event): Promise<void> {
+    event.preventDefault();
+    setProblem("");
+    setBusy(true);
+    try {
+      const typed = encodeURIComponent(password.trim()); // a header cannot carry every character
+      await check(typed);
+      if (typed === secret.value) {
+        location.reload(); // an operator has made it valid again
+      }
+      setSecret(typed);
+    } catch (error) {
+      setProblem(asFailure(error).message);
+    }
+    setBusy(false);
+  }
+
+  return (
+    <form onSubmit={submit}>
+      <label>
+        Password
+        <input type="password" autocomplete="current-password" autofocus required onInput={(e) => setPassword(e.currentTarget.value)} />
+      </label>
+      {problem && <Notice tone="bad">{sentence(problem)}</Notice>}
+      <button class="primary" disabled={busy}>
+        Log in
+      </button>
+      <p class="muted">An operator can issue a password:</p>
+      <Command line="lockstep passwords issue NAME" />
+      <p class="muted">If the command line works on your machine, you need none:</p>
+      <Command line="lockstep page" />
+    </form>
+  );
+}

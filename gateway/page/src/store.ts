@@ -1,0 +1,23 @@
+import { useLayoutEffect, useState } from "preact/hooks";
+
+/** Store is a value that components can follow. */
+export class Store<T> {
+  private readonly listeners = new Set<(value: T) => void>();
+
+  constructor(public value: T) {}
+
+  set(value: T): void {
+    this.value = value;
+    this.listeners.forEach((listener) => listener(value));
+  }
+
+  /** use is a hook: it returns the value, and renders the component again when that changes. */
+  use(): T {
+    const [, update] = useState(this.value);
+    useLayoutEffect(() => {
+      this.listeners.add(update);
+      return () => void this.listeners.delete(update);
+    }, []);
+    return this.value;
+  }
+}

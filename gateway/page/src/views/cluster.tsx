@@ -1,0 +1,96 @@
+import type { ViewProps } from "../app";
+import { command, count, counted, dateAndTime, day, duration, ms, second, sentence, size, timeOfDay } from "../format";
+import { Badge, Command, Heading, Notice } from "../parts";
+import type * as v1 from "../v1";
+
+export function Cluster({ cluster: { data, failure, at } }: ViewProps) {
+  return (
+    <>
+      <Heading title={`Cluster ${data?.name ?? ""}`} line={command("status")} listing={false} />
+      {failure && (
+        <Notice tone="bad">
+          {data && <strong>Stale. </strong>}
+          {sentence(failure.message)} {at && `This was loaded at ${timeOfDay(at)}.`}
+        </Notice>
+      )}
+      {!data && !failure && <p class="loading">Loading…</p>}
+      {data && !data.findings && !failure && (
+        <Notice tone="good">
+          <strong>All is well.</strong> {data.leader} leads with a quorum.
+        </Notice>
+      )}
+      {data?.findings?.map((f) => (
+        <Notice tone={f.critical ? "bad" : "warn"}>
+          <strong>{sentence(f.what)}</strong>
+          <p>{withCode(sentence(f.remedy))}</p>
+        </Notice>
+      ))}
+      {data && (
+        <h2>
+          Nodes <small>As {data.node} sees them.</small>
+        </h2>
+      )}
+      <div class="nodes">
+        {data?.nodes?.map((node) => (
+          <Node key={node.member?.node} node={node} leader={data.leader} />
+        ))}
+      </div>
+      <div class="advice">
+        <p class="muted">For a bug report, an operator can save one file without secrets:</p>
+        <Command line={command("report")} />
+      </div>
+    </>
+  );
+}
+
+/** withCode sets what is between backquotes as code. */
+const withCode = (text: string) => text.split("`").map((part, i) => (i % 2 ? <code>{part}</code> : part));
+
+interface NodeProps {
+  node: v1.Cluster_NodeJson;
+  leader?: string;
+}
+
+const Node = ({ node, leader }: NodeProps) => (
+  <article class="card">
+    <p class="title">
+      {node.member?.node} <Role node={node} leader={leader} />
+    </p>
+    <p class="muted">{node.member?.address}</p>
+    {node.problem && <p>{withCode(sentence(node.problem))}</p>}
+    {node.status && (
+      <dl>
+        {Object.entries(factsOf(node.status)).map(
+          ([name, value]) =>
+            value && (
+              <div>
+                <dt>{name}</dt>
+                <dd>{value}</dd>
+              </div>
+            ),
+        )}
+      </dl>
+    )}
+  </article>
+);
+
+function Role({ node: { member, status, problem }, leader }: NodeProps) {
+  if (!status) return <Badge tone="bad">no answer</Badge>;
+  if (member?.node === leader) return <Badge tone="good">leader</Badge>;
+  if (problem || status.role !== "follower") return <Badge tone="warn">{status.role ?? "waiting"}</Badge>;
+  return <Badge>{member?.voter ? "follower" : "replica"}</Badge>;
+}
+
+function factsOf(s: v1.StatusJson) {
+  const expires = Number(s.certificates?.notAfterS ?? 0) * second;
+  const days = Math.floor((expires - Date.now()) / day);
+  return {
+    Lag: s.lagNs ? `out of touch for ${duration(ms(s.lagNs))}` : counted(s.lag, "entry", "entries"),
+    Disk: s.diskFree && `${size(Number(s.diskFree))} free`,
+    Certificate: expires > 0 && <span title={dateAndTime(expires)}>{days < 0 ? "expired" : `${counted(days, "day")} left`}</span>,
+    "Last backup": s.backups && (s.backups.lastUnixNs ? dateAndTime(ms(s.backups.lastUnixNs)) : "none yet"),
+    Connections: !s.countsHidden && count(s.clients),
+    "Up for": duration(ms(s.uptimeNs)),
+    Version: s.version,
+  };
+}

@@ -1,0 +1,193 @@
+// One lock. The node writes the sentences, which are those of `lockstep explain`.
+import { useState } from "preact/hooks";
+import { read } from "../api";
+import type { ViewProps } from "../app";
+import { command, counted, fromBase64, modeOf, second, sentence } from "../format";
+import { Age, Client, Command, GrantBadges, Heading, JobLink, Loaded, Notice, Path } from "../parts";
+import { usePoll } from "../poll";
+import { address } from "../route";
+import { Snapshot } from "../snapshot";
+import type * as v1 from "../v1";
+import { Confirmation, type Revocation } from "./revoke";
+import { Tree, useWaitGraph } from "./stuck";
+import { Timeline } from "./timeline";
+
+export function Lock({ query: { path = "" }, cluster }: ViewProps) {
+  const [revocation, setRevocation] = useState<Revocation>();
+  const [outcome, setOutcome] = useState("");
+  const load = async () => (await read("LockService/Explain", { path, describe: true, limit: 20 })).explanation;
+  const explained = usePoll(load, second, outcome);
+  function close(result: string): void {
+    setRevocation(undefined);
+    setOutcome(result);
+  }
+  return (
+    <>
+      <Heading title={path} line={command("explain", path)} />
+      {outcome && <Notice tone="good">{outcome}</Notice>}
+      <Loaded from={explained}>
+        {(x, at) => (
+          <>
+            <p class="summary">{x.description?.summary}</p>
+            {x.description?.holders && <h2>Held by</h2>}
+            {x.description?.holders?.map((holder) => (
+              <Holder
+                key={holder.grant?.token}
+                at={at}
+                of={x}
+                holder={holder}
+                onRevoke={x.info?.linearizable && !explained.failure ? setRevocation : undefined}
+              />
+            ))}
+            {x.waiters && <Queue of={x} />}
+            <Chain path={path} />
+            <Timeline at={at} path={path} lock={x.lock ?? {}} />
+            {x.lock?.value && <Value value={x.lock.value} />}
+            {x.description?.advice && <Advice advice={x.description.advice} />}
+            <p class="pager">
+              <a href={address("graph", { prefix: path })}>Who waits for whom</a>
+              <a href={address("events", { prefix: path })}>Live events</a>
+            </p>
+          </>
+        )}
+      </Loaded>
+      {revocation && <Confirmation {...revocation} cluster={cluster.data?.name} onClose={close} />}
+    </>
+  );
+}
+
+interface HolderProps {
+  at: Snapshot;
+  of: v1.ExplanationJson;
+  holder: v1.Description_HolderJson;
+  /** Absent while the view is stale. */
+  onRevoke?: (revocation: Revocation) => void;
+}
+
+function Holder({ at, of, holder, onRevoke }: HolderProps) {
+  const { grant = {}, waitsFor } = holder;
+  const session = at.session(grant.session);
+  const choose = (now: boolean) => () => onRevoke?.({ holder, name: at.name(grant.session), now });
+  const facts = {
+    Lock: grant.path !== of.lock?.path && <Path path={grant.path} />,
+    For: <Age at={at} since={grant.sinceNs} />,
+    Mode: modeOf(grant),
+    Token: grant.token,
+    Principal: session?.principal,
+    Address: session?.address,
+    Link: grant.link && <JobLink link={grant.link} />,
+    Trace: grant.traceId && <code>{grant.traceId}</code>,
+    "Itself waits for": waitsFor && <Path path={waitsFor} />,
+  };
+  return (
+    <article class="card holder">
+      <div class="root">
+        <p class="title">
+          <Client at={at} session={grant.session} />
+          <GrantBadges at={at} grant={grant} />
+        </p>
+        {holder.mayRevoke && (
+          <div class="actions">
+            {holder.ifAsked && (
+              <button class="primary" disabled={!onRevoke} onClick={choose(false)}>
+                Ask for it back…
+              </button>
+            )}
+            {holder.ifTaken && (
+              <button class="danger" disabled={!onRevoke} onClick={choose(true)}>
+                Take it away…
+              </button>
+            )}
+          </div>
+        )}
+      </div>
+      <dl>
+        {Object.entries(facts).map(
+          ([name, value]) =>
+            value && (
+              <div>
+                <dt>{name}</dt>
+                <dd>{value}</dd>
+              </div>
+            ),
+        )}
+      </dl>
+      <p class="muted">
+        {holder.outlook} {!holder.mayRevoke && "Freeing it needs the right “force”, which you do not have."}
+      </p>
+    </article>
+  );
+}
+
+function Queue({ of: { description = {}, lock = {} } }: { of: v1.ExplanationJson }) {
+  const { requests = [] } = description;
+  const more = (lock.waiters ?? 0) - requests.length;
+  return (
+    <>
+      <h2>
+        Queue <small>{sentence(description.order)}</small>
+      </h2>
+      <ol class="card queue">
+        {requests.map((request) => (
+          <li key={request.waiter}>
+            <p>{request.says}</p>
+            {request.because?.map((reason, i) => (
+              <p class="muted">
+                {i ? "and" : "because"} {reason}
+              </p>
+            ))}
+          </li>
+        ))}
+      </ol>
+      {more > 0 && (
+        <div class="heading">
+          <p>{counted(more, "more request waits", "more requests wait")} behind these.</p>
+          <Command line={command("waiters", lock.path)} />
+        </div>
+      )}
+    </>
+  );
+}
+
+/** Chain shows the tree of waits to which the lock belongs, if that has further locks. */
+function Chain({ path }: { path: string }) {
+  const graph = useWaitGraph(path, 1).data ?? {};
+  const root = graph.roots?.[0];
+  if (!root?.requests?.some((request) => request.holds)) {
+    return null;
+  }
+  return (
+    <>
+      <h2>
+        Chain of waits <small>{root.deadlock ? "It is a cycle." : "The cause is at the top."}</small>
+      </h2>
+      <Tree at={new Snapshot(graph)} lock={root} open />
+    </>
+  );
+}
+
+/** Value is folded at first: that of a Redis key lets whoever sees it release the lock. */
+const Value = ({ value }: { value: v1.ValueJson }) => (
+  <details class="card">
+    <summary>Value, version {value.version}</summary>
+    <div class="value">
+      {fromBase64(value.data)
+        .split("\n")
+        .map((line) => (
+          <div>{line || " "}</div>
+        ))}
+    </div>
+  </details>
+);
+
+const Advice = ({ advice }: { advice: v1.AdviceJson[] }) => (
+  <details class="card">
+    <summary>What you can do in a terminal</summary>
+    {advice.map((a) => (
+      <div class="advice">
+        <p>{sentence(a.does)}</p>
+        <Command line={a.command ?? ""} />
+      </div>
+    ))}
+  </details>
+);

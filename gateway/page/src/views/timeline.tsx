@@ -1,0 +1,185 @@
+// Who has held a lock, from the audit log.
+import { useRef } from "preact/hooks";
+import { call } from "../api";
+import { command, counted, dateAndTime, day, duration, fromBase64, second, sentence, timeOfDay } from "../format";
+import { Badge, Command, JobLink, Table } from "../parts";
+import { usePoll } from "../poll";
+import type { Snapshot } from "../snapshot";
+import type * as v1 from "../v1";
+
+const maxLanes = 8;
+const maxRows = 5;
+
+/** AuditRecord has some fields of audit.Record. */
+interface AuditRecord {
+  time: string;
+  action: string;
+  client?: string;
+  principal?: string;
+  token?: string;
+  previous?: string;
+  held_ms?: number;
+  by?: string;
+  reason?: string;
+  link?: string;
+}
+
+/** Hold is a grant from its beginning until its end, or until now. */
+interface Hold {
+  token?: string;
+  client: string;
+  from: number;
+  to: number;
+  link?: string;
+  end?: AuditRecord;
+}
+
+/** endings has the actions that end a token. */
+const endings: Record<string, { says: string; lost?: boolean } | undefined> = {
+  released: { says: "released" },
+  converted: { says: "changed its mode" },
+  "key-dropped": { says: "deleted" },
+  expired: { says: "expired", lost: true },
+  revoked: { says: "asked back", lost: true },
+  broken: { says: "taken away", lost: true },
+};
+
+/** useHistory searches only after the holders have changed, and once more, because the audit log is written a moment later. */
+function useHistory(at: Snapshot, path: string, lock: v1.LockJson) {
+  const last = useRef({ state: "", searches: 0, history: {} as v1.HistoryJson });
+  return usePoll(async () => {
+    const state = `${lock.lastToken} ${lock.holders?.map((grant) => grant.token)}`;
+    const searches = state === last.current.state ? last.current.searches : 0;
+    if (searches < 2) {
+      const { history = {} } = await call("LockService/ListHistory", {
+        prefix: path,
+        exact: true,
+        actions: ["granted", ...Object.keys(endings)],
+        sinceNs: String(BigInt(Math.floor(Math.max(0, at.now - 7 * day))) * 1_000_000n),
+        limit: 80,
+        waitNs: String(0.5e9),
+      });
+      last.current = { state, searches: searches + 1, history };
+    }
+    return last.current.history;
+  }, 3 * second);
+}
+
+/** pastHolds returns the grants that have ended, the latest first. */
+function pastHolds(history: v1.HistoryJson = {}): Hold[] {
+  const records = (history.records ?? []).map((record): AuditRecord => JSON.parse(fromBase64(record)));
+  const beginnings = new Map(records.filter((r) => r.action === "granted" || r.action === "converted").map((r) => [r.token, r]));
+  return records
+    .filter((r) => endings[r.action])
+    .map((end) => {
+      const token = end.previous ?? end.token;
+      const beginning = beginnings.get(token);
+      const to = Date.parse(end.time);
+      const from = beginning ? Date.parse(beginning.time) : to - (end.held_ms ?? 0);
+      return { token, client: end.client ?? beginning?.client ?? end.principal ?? "unknown", from, to, link: beginning?.link, end };
+    });
+}
+
+export function Timeline({ at, path, lock }: { at: Snapshot; path: string; lock: v1.LockJson }) {
+  const { data, failure } = useHistory(at, path, lock);
+  const past = pastHolds(data);
+  const current = (at.now ? (lock.holders ?? []) : [])
+    .filter((grant) => !past.some((hold) => hold.token === grant.token))
+    .map((grant) => ({ token: grant.token, client: at.name(grant.session), from: at.at(grant.sinceNs), to: at.now }));
+  const lengths = past.map((hold) => hold.to - hold.from).sort((a, b) => a - b);
+  return (
+    <>
+      <div class="heading">
+        <h2>
+          Timeline{" "}
+          {past.length >= 3 && (
+            <small>
+              Usually held for {duration(lengths[lengths.length >> 1])} (median of the last {past.length}).
+            </small>
+          )}
+        </h2>
+        <Command line={command("history", path)} />
+      </div>
+      {current.length + past.length > 0 && <Lanes holds={[...current, ...past]} now={at.now} />}
+      {past.length > 0 && <PastTable holds={past.slice(0, maxRows)} />}
+      <p class="muted">
+        {!data && !failure && "Searching the audit log… "}
+        {failure && `The audit log is not available. ${sentence(failure.message)} `}
+        {data &&
+          !past.length &&
+          (data.next
+            ? "The latest part of the audit log has no earlier holder. "
+            : "The audit log has no earlier holder in the last 7 days. ")}
+        {data?.missing?.some((gap) => gap.after) && "Some of its records are missing."}
+      </p>
+    </>
+  );
+}
+
+function kindOf({ end }: Hold): string {
+  if (!end) return "current";
+  return endings[end.action]?.lost ? "lost" : "released";
+}
+
+function Lanes({ holds, now }: { holds: Hold[]; now: number }) {
+  const clients = [...new Set(holds.map((hold) => hold.client))];
+  const lanes = clients.slice(0, maxLanes).sort();
+  const shown = holds.filter((hold) => lanes.includes(hold.client));
+  const end = Math.max(now, ...shown.map((hold) => hold.to));
+  const start = Math.min(end - second, ...shown.map((hold) => hold.from));
+  const percent = (time: number) => `${(100 * time) / (end - start)}%`;
+  return (
+    <figure class="card timeline">
+      {lanes.map((client) => (
+        <>
+          <bdi>{client}</bdi>
+          <div class="lane">
+            {shown
+              .filter((hold) => hold.client === client)
+              .map((hold) => (
+                <i
+                  class={kindOf(hold)}
+                  style={{ right: percent(end - hold.to), width: percent(hold.to - hold.from) }}
+                  title={`token ${hold.token}: ${duration(hold.to - hold.from)} from ${dateAndTime(hold.from)}`}
+                />
+              ))}
+          </div>
+        </>
+      ))}
+      <span class="muted">{clients.length > maxLanes && `and ${counted(clients.length - maxLanes, "other")}`}</span>
+      <div class="axis">
+        <span>{duration(end - start)} earlier</span>
+        <span>{timeOfDay(end)}</span>
+      </div>
+      <figcaption>
+        <i class="current" /> holds it <i class="released" /> released it <i class="lost" /> lost it
+      </figcaption>
+    </figure>
+  );
+}
+
+const PastTable = ({ holds }: { holds: Hold[] }) => (
+  <Table
+    rows={holds}
+    keyOf={(hold) => hold.token}
+    columns={{
+      "Earlier holder": (hold) => (
+        <>
+          <bdi>{hold.client}</bdi> <JobLink link={hold.link} />
+        </>
+      ),
+      From: (hold) => dateAndTime(hold.from),
+      For: (hold) => duration(hold.to - hold.from),
+      End: ({ end }) => {
+        const { says, lost } = endings[end!.action]!;
+        return lost ? (
+          <>
+            <Badge tone="warn">{says}</Badge> {[end!.by && `by ${end!.by}`, end!.reason].filter(Boolean).join(": ")}
+          </>
+        ) : (
+          says
+        );
+      },
+    }}
+  />
+);
