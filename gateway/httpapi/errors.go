@@ -120,5 +120,8 @@ var errorWriter = connect.NewErrorWriter()
 
 // writeError answers with an error, in the protocol of the request.
 func writeError(w http.ResponseWriter, r *http.Request, err error) {
+	if failed, is := errors.AsType[*connect.Error](err); is && failed.Code() == connect.CodeUnauthenticated && fromOwnPage(r) {
+		failed.Meta().Set("WWW-Authenticate", `Bearer realm="Lockstep"`) // for Basic, the browser would open its own dialog
+	}
 	_ = errorWriter.Write(w, r, toConnectError(err)) // fails only if the client is gone
 }

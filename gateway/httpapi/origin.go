@@ -7,12 +7,12 @@ import (
 	"connectrpc.com/connect"
 )
 
-// handleCORS rejects requests from origins that are not configured, and answers preflight requests. It returns false if it has
+// handleCORS rejects requests from other origins that are not configured, and answers preflight requests. It returns false if it has
 // responded. This prevents cross-site request forgery: browsers attach their users' credentials, but also send Origin with every
 // method that changes something.
 func (s *Server) handleCORS(w http.ResponseWriter, r *http.Request) bool {
 	origins := r.Header["Origin"]
-	if len(origins) == 0 {
+	if len(origins) == 0 || fromOwnPage(r) {
 		return true
 	}
 	if len(origins) > 1 || !slices.Contains(s.cfg.Origins, origins[0]) {
@@ -35,3 +35,7 @@ func (s *Server) handleCORS(w http.ResponseWriter, r *http.Request) bool {
 	answerAndClose(w, r, func() { w.WriteHeader(http.StatusNoContent) })
 	return false
 }
+
+// fromOwnPage reports whether a request comes from a page with the same origin as the API. Only the browser can tell, because a proxy
+// may change Host. Scripts cannot set this header (https://www.w3.org/TR/fetch-metadata/).
+func fromOwnPage(r *http.Request) bool { return r.Header.Get("Sec-Fetch-Site") == "same-origin" }

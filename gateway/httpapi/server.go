@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/gateway/page"
 	"lockstep/nodes/group/watch"
 	"lockstep/nodes/serve"
 	"lockstep/transport"
@@ -62,7 +63,7 @@ type Conn interface {
 
 // Config configures a Server.
 type Config struct {
-	// Origins lists the web pages that may send requests, such as "https://tools.example.com". If empty, none may.
+	// Origins lists the web pages that may send requests besides the node's own, such as "https://tools.example.com".
 	Origins []string
 }
 
@@ -74,6 +75,7 @@ type Server struct {
 	routes   map[string]route
 	http     *http.Server
 	listener listener
+	pages    pageBudget
 }
 
 // route is the handler and the limits for one URL path.
@@ -134,6 +136,10 @@ func (s *Server) Close() {
 
 // serve handles every request. It reads no body before it has authenticated the client, checked its rights and reserved the memory.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
+	if page.Requested(r) {
+		s.servePage(w, r)
+		return
+	}
 	if !s.handleCORS(w, r) {
 		return
 	}
