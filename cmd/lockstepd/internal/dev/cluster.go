@@ -87,7 +87,7 @@ func Run(ctx context.Context, hurry <-chan struct{}, cfg Config, deps Deps) erro
 	c := newCluster(layout, plan, cfg, deps)
 	if cfg.HTTPPort != 0 {
 		var plain io.Closer
-		c.api, plain, err = servePlain(layout, plan, int(cfg.HTTPPort))
+		c.api, plain, err = servePlain(layout, plan, cfg.HTTPPort)
 		if err != nil {
 			return err
 		}
@@ -268,5 +268,9 @@ func (c *cluster) banner(h Health, took time.Duration) string {
 	if c.api != "" {
 		fmt.Fprintf(&b, "  curl %s/lockstep.v1.LeaseService/Acquire -d '{\"path\": \"/demo\"}'\n", c.api)
 	}
-	return b.String() + c.tryRedis(lockstep, where) + "Ctrl-C stops the cluster.\n"
+	b.WriteString(c.tryRedis(lockstep, where))
+	if c.api != "" {
+		fmt.Fprintf(&b, "The page is at %s/ and has something to show while this runs:\n  %s demo%s\n", c.api, lockstep, where)
+	}
+	return b.String() + "Ctrl-C stops the cluster.\n"
 }

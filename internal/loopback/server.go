@@ -1,0 +1,54 @@
+package loopback
+
+import (
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"lockstep/gateway/page"
+)
+
+// Listen listens on a port of 127.0.0.1. If that is the usual port and it is busy, Listen takes any free one.
+func Listen(port, usual uint16) (net.Listener, error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(int(port)))
+	if err != nil && port == usual {
+		return net.Listen("tcp", "127.0.0.1:0")
+	}
+	return listener, err
+}
+
+// Serve serves the page in the background, and passes all other requests to api. The caller must close the result.
+func Serve(listener net.Listener, api http.Handler) io.Closer {
+	server := &http.Server{Handler: route(api), ReadHeaderTimeout: 10 * time.Second, Protocols: new(http.Protocols)}
+	server.Protocols.SetHTTP1(true)
+	server.Protocols.SetUnencryptedHTTP2(true)
+	go func() { _ = server.Serve(listener) }() // it fails only after Close
+	return server
+}
+
+func route(api http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		host := (&url.URL{Host: r.Host}).Hostname()
+		switch {
+		case host != "127.0.0.1" && host != "localhost": // another site can let its own name point to 127.0.0.1
+			refuse(w, r, connect.CodePermissionDenied, "not_permitted",
+				errors.New("this port serves only the hosts 127.0.0.1 and localhost: for other hosts, use a node's TLS port"))
+		case page.Requested(r):
+			page.Serve(w, r)
+		default:
+			api.ServeHTTP(w, r)
+		}
+	})
+}
+
+func refuse(w http.ResponseWriter, r *http.Request, code connect.Code, reason string, why error) {
+	err := connect.NewError(code, why)
+	err.Meta().Set("Lockstep-Reason", reason)
+	_ = connect.NewErrorWriter().Write(w, r, err) // it fails if the caller has gone
+}
