@@ -1,0 +1,74 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { button, Rig, shows, visit } from "./rig.mjs";
+
+test("without a quorum the page says that it is stale, and it recovers from restarts", () =>
+  Rig.run(async (rig) => {
+    const release = await rig.lease("/deploy", "ci-7");
+    const events = await rig.open(`${rig.url}#/events`);
+    await shows(events, /live/, ".totals");
+
+    rig.signal("SIGSTOP", "n1", "n2");
+    await shows(events, /interrupted/, ".totals");
+    const page = await rig.open(await rig.start("lockstep", "page").printed(/(http:\S+)/));
+    await shows(page, /no quorum/, ".health");
+    await page.getByRole("link", { name: "What to do" }).click();
+    await shows(page, /n1 no answer .* n2 no answer .* n3 .* Disk/, ".nodes");
+    await visit(page, page.url().replace("cluster", "lock?path=/deploy"));
+    await shows(page, /Stale\. .* held by .*ci-7/);
+    assert.ok(await button(page, "Take it away…").isDisabled());
+    assert.match(await rig.shell(await page.locator(".command code").first().textContent()), /ci-7/);
+
+    rig.signal("SIGSTOP", "n3");
+    await shows(page, /no answer/, ".health");
+    await shows(page, /Stale\. .* keeps trying.* held by .*ci-7/);
+
+    rig.signal("SIGKILL", "n1", "n2", "n3");
+    await shows(page, /^(?!.*Stale).* held by .*ci-7/);
+    await shows(events, /live/, ".totals");
+    await rig.shell("lockstep lock /after -- true");
+    await release();
+    await shows(page, /ci-7 .* released/, "table");
+    await shows(events, /released \/deploy .* granted \/after/);
+  }));
+
+test("ten tabs get every event once, and leave connections for an eleventh", () =>
+  Rig.run(async (rig) => {
+    const page = await rig.open(await rig.start("lockstep", "page").printed(/(http:\S+)/));
+    await shows(page, /Nobody is waiting/);
+    const tabs = [];
+    while (tabs.length < 10) {
+      tabs.push(await page.context().newPage());
+      await tabs.at(-1).goto(`${page.url()}events?prefix=/deploy`);
+    }
+    await Promise.all(tabs.map((tab) => shows(tab, /live/, ".totals")));
+    await rig.lease("/deploy/a", "ci-7");
+    await (
+      await rig.session("ci-8")
+    )("/deploy/a");
+    await shows(page, /ci-8 has waited/);
+    for (const tab of tabs) {
+      await shows(tab, /queued \/deploy\/a .* granted \/deploy\/a/);
+      assert.equal(await tab.locator("tbody tr").count(), 2);
+    }
+  }));
+
+test("a hidden tab sends nothing, and catches up", () =>
+  Rig.run(async (rig) => {
+    const page = await rig.open(`${rig.url}#/events`);
+    await shows(page, /live/, ".totals");
+    // A headless browser hides no tab by itself.
+    const hide = (value) => {
+      Object.defineProperty(document, "hidden", { value, configurable: true });
+      document.dispatchEvent(new Event("visibilitychange"));
+    };
+    await Promise.all([page.waitForEvent("requestfailed", (request) => request.url().endsWith("/Watch")), page.evaluate(hide, true)]);
+    const requests = [];
+    page.on("request", (request) => requests.push(request.url()));
+    await rig.lease("/meanwhile", "ci-7");
+    await sleep(4000);
+    assert.deepEqual(requests, []);
+    await page.evaluate(hide, false);
+    await shows(page, /granted \/meanwhile/);
+  }));
