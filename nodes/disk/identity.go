@@ -21,8 +21,8 @@ type identityRecord struct {
 	Identity
 }
 
-// identityFormat is the format version of the whole directory. Format 1 belongs to pre-release builds.
-const identityFormat = 3
+// identityFormat is the format version of the whole directory. Lower numbers belong to pre-release builds.
+const identityFormat = 4
 
 // checkFormat checks the format version in an identity file. It ignores all other fields, which depend on the format.
 func checkFormat(path string, data []byte) error {
