@@ -133,6 +133,7 @@ func TestRejectionsDoNotEndASharedConnection(t *testing.T) {
 		}
 		for range 5 {
 			good.want("200", "Cluster/GetStatus", "{}")
+			synctest.Wait() // net/http uses a new connection before it puts it into its pool
 			good.with("Authorization", "Bearer wrong").want("401 unauthenticated", "Cluster/GetStatus", "{}")
 		}
 		require.Equal(t, 1, dials)
