@@ -15,6 +15,8 @@ import (
 const (
 	// minInterval is the shortest time between two samples.
 	minInterval = 100 * time.Millisecond
+	// onceInterval is the default time between them if the result is printed once.
+	onceInterval = 500 * time.Millisecond
 	// topRows is the number of locks and sessions that are printed without a terminal.
 	topRows = 20
 )
@@ -30,8 +32,8 @@ the sessions with the most locks, and the principals that use the most memory. T
 refreshed until you press q. s changes the order: of the locks by queue length, by the longest
 wait, or by the longest hold, and of the sessions and principals by request rate.
 
-Without a terminal, with --once and with -o json, it measures the rates for one interval, prints
-the result and exits.
+Without a terminal, with --once and with -o json, it measures the rates for half a second, or for
+the given --interval, prints the result and exits.
 
 REFUSED is the share of the recent attempts that failed because the lock was taken. It shows
 callers that poll instead of waiting, as Redis clients do.`,
@@ -58,6 +60,9 @@ callers that poll instead of waiting, as Redis clients do.`,
 		sampler := &top.Sampler{Client: c, Nodes: query.Nodes, Prefix: cli.Prefix(args)}
 		if !once && *format == render.Table && cli.IsTerminal(out.Stdout) {
 			return top.Run(cmd.Context(), top.Config{Interval: every, Order: *order, Sample: sampler.Sample, Explain: cli.Message}, out.Stdout)
+		}
+		if !cmd.Flags().Changed("interval") {
+			every = onceInterval
 		}
 		return printTop(cmd.Context(), conn, out, sampler, every, *format, *order)
 	}
