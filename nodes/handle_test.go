@@ -456,6 +456,7 @@ func TestCallerThatHasEndedGetsNothing(t *testing.T) {
 		_, errs["Handle"] = serve.Handle(t.Context(), h.Caller,
 			&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}})
 		_, errs["Backup"] = h.Backup(&got, func() {})
+		errs["Report"] = h.Report(&got, func() {})
 		errs["Watch"] = c.Node(node).Watch(t.Context(), h.Caller, &lockstepv1.StartWatch{Watch: 1, Prefix: "/", WithListing: true},
 			func(_ context.Context, f *lockstepv1.WatchFrame) error {
 				got.WriteString(f.String())

@@ -37,6 +37,8 @@ func TestLagCountsEntriesThatHaveNotArrived(t *testing.T) {
 		return raftwire.Stores{Log: logs[name], Stable: logs[name], Snapshots: logs[name]}
 	}}
 	inCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
+		c.Leader()
+		c.Clocks().Mono.Sleep(time.Minute) // a new cluster writes entries of its own
 		holder, slow := newGuest(t, c, "holder", c.Leader()), c.Followers()[0]
 		require.Zero(t, c.Node(slow).Lag().Entries)
 		stuck := make(chan struct{})
