@@ -175,7 +175,7 @@ var rules = []rule{
 		"nodes/group/expiry", "nodes/group/quorum", "nodes/group/propose", "nodes/group/replica",
 		"nodes/group/raftwire", "engine/...", "transport/...", "internal/probe",
 	}, "it holds everything that ends with a term"},
-	{"nodes/attempts", []string{"nodes/share", "engine"}, "it counts refusals that are handed in"},
+	{"nodes/attempts", []string{"nodes/share", "engine", "engine/mode"}, "it counts refusals that are handed in"},
 	{"nodes/selection", []string{"nodes/attempts", "engine", "api/..."}, "it searches a view, and knows no connections"},
 	{"nodes/spans", []string{
 		"nodes/group/propose", "nodes/group/replica", "engine/...", "api/...", "transport/clocks", "internal/ratelimit", "internal/tracecontext",

@@ -8,13 +8,16 @@ import (
 	"time"
 
 	"lockstep/engine"
+	"lockstep/engine/mode"
 	"lockstep/nodes/share"
 )
 
 const (
 	// window is how long a path stays in the table after its last refusal. The counts cover one to two windows.
 	window = 2 * time.Minute
-	// patience is how long callers count as still trying after a refusal, beyond twice the longest recent pause between two refusals.
+	// maxPause is how long it stays while no attempt has succeeded. It covers a job that tries once an hour.
+	maxPause = 65 * time.Minute
+	// patience is how long callers count as still trying after a refusal, beyond twice the longest pause between two refusals.
 	patience = 10 * time.Second
 	// maxPaths is how many paths one principal can add to the table. All together can add twice as many.
 	maxPaths = 4096
@@ -42,6 +45,8 @@ type row struct {
 	poller engine.Poller
 	// last is the time of the last refusal.
 	last engine.LogTime
+	// pause is the longest time between two refusals since poller.Since.
+	pause time.Duration
 	// began is the start of the current window.
 	began             engine.LogTime
 	current, previous tally
@@ -50,29 +55,48 @@ type row struct {
 	element   *list.Element
 }
 
-// tally is what happened in one window. pause is the longest time between two refusals in a row.
-type tally struct {
-	granted, refused uint64
-	pause            time.Duration
-}
+// tally is what happened in one window.
+type tally struct{ granted, refused uint64 }
 
 // advance starts the window that contains now.
 func (r *row) advance(now engine.LogTime) {
-	if now.Sub(r.began) >= window { // a row that misses two windows has expired
+	switch passed := now.Sub(r.began); {
+	case passed >= 2*window:
+		r.previous, r.current = tally{}, tally{}
+		r.began = now
+	case passed >= window:
 		r.previous, r.current = r.current, tally{}
 		r.began += engine.LogTime(window)
 	}
 }
 
-func (r *row) expired(now engine.LogTime) bool { return now.Sub(r.last) >= window }
+func (r *row) expired(now engine.LogTime) bool {
+	if r.poller.Since != 0 {
+		return now.Sub(r.last) >= maxPause
+	}
+	return now.Sub(r.last) >= window
+}
 
 func (r *row) counts(now engine.LogTime) Counts {
-	r.advance(now)
 	c := Counts{Granted: r.current.granted + r.previous.granted, Refused: r.current.refused + r.previous.refused}
-	if now.Sub(r.last) <= patience+2*max(r.current.pause, r.previous.pause) {
+	if now.Sub(r.last) <= patience+2*r.pause {
 		c.RefusedSince = r.poller.Since
 	}
+	if r.expired(now) || c.RefusedSince == 0 && now.Sub(r.last) >= window {
+		return Counts{}
+	}
 	return c
+}
+
+// grant counts a grant. That ends the run of refusals only if the refused request could have been granted instead.
+func (r *row) grant(ev *engine.Event) {
+	r.advance(ev.Time)
+	r.current.granted++
+	weaker := ev.Mode != r.poller.Mode && !mode.Covers(ev.Mode, r.poller.Mode)
+	fewer := ev.Mode == r.poller.Mode && ev.Permits < r.poller.Permits
+	if !weaker && !fewer {
+		r.poller.Since, r.pause = 0, 0
+	}
 }
 
 // Refuse counts a refusal. A principal that has used up its share of the table loses its own least recent path.
@@ -91,7 +115,7 @@ func (t *Table) Refuse(principal string, want engine.LockRequest, now engine.Log
 	if r.poller.Since == 0 {
 		r.poller.Since = max(now, 1)
 	} else {
-		r.current.pause = max(r.current.pause, now.Sub(r.last))
+		r.pause = max(r.pause, now.Sub(r.last))
 	}
 	want.Path = r.poller.Path
 	r.poller.LockRequest = want
@@ -113,9 +137,7 @@ func (t *Table) Follow(events []engine.Event) {
 			continue
 		}
 		if r := t.find(ev.Path, ev.Time); r != nil {
-			r.advance(ev.Time)
-			r.current.granted++
-			r.poller.Since = 0
+			r.grant(ev)
 		}
 	}
 }
@@ -136,8 +158,8 @@ func (t *Table) All(now engine.LogTime) map[string]Counts {
 	defer t.mu.Unlock()
 	all := make(map[string]Counts, len(t.rows))
 	for path, r := range t.rows {
-		if !r.expired(now) {
-			all[path] = r.counts(now)
+		if c := r.counts(now); c != (Counts{}) {
+			all[path] = c
 		}
 	}
 	return all
@@ -147,7 +169,7 @@ func (t *Table) All(now engine.LogTime) map[string]Counts {
 func (t *Table) Pollers(now engine.LogTime) (all []engine.Poller) {
 	t.mu.Lock()
 	for _, r := range t.rows {
-		if !r.expired(now) && r.counts(now).RefusedSince != 0 {
+		if r.counts(now).RefusedSince != 0 {
 			all = append(all, r.poller)
 		}
 	}
@@ -203,9 +225,9 @@ func (t *Table) sweep(now engine.LogTime) {
 		return
 	}
 	t.swept = now
-	for _, own := range t.added {
-		for own.Len() > 0 && own.Front().Value.(*row).expired(now) {
-			t.remove(own.Front().Value.(*row))
+	for _, r := range t.rows {
+		if r.expired(now) {
+			t.remove(r)
 		}
 	}
 }

@@ -23,7 +23,8 @@ func TestCountsAreRecentWhileARunOfRefusalsLasts(t *testing.T) {
 	}
 	require.Equal(t, Counts{Refused: 240, RefusedSince: second(1)}, table.Of("/a", second(600)))
 	table.Follow([]engine.Event{
-		{Kind: engine.EventGranted, Path: "/a", Time: second(601)}, {Kind: engine.EventGranted, Path: "/b", Time: second(601)},
+		{Kind: engine.EventGranted, Path: "/a", Mode: engine.Exclusive, Time: second(601)},
+		{Kind: engine.EventGranted, Path: "/b", Time: second(601)},
 	})
 	require.Equal(t, map[string]Counts{"/a": {Granted: 1, Refused: 120}}, table.All(second(601)))
 	require.Empty(t, table.Pollers(second(601)))
@@ -41,6 +42,22 @@ func TestCallersCountAsTryingAtTheirOwnPace(t *testing.T) {
 	require.Equal(t, []engine.Poller{{LockRequest: want("/a"), Since: second(1)}}, table.Pollers(second(121)))
 	table.Follow([]engine.Event{{Kind: engine.EventLeadershipBegan, Time: second(121)}})
 	require.Empty(t, table.Pollers(second(121)))
+}
+
+func TestHourlyJobOnTwoHostsCountsAsTrying(t *testing.T) {
+	var table Table
+	for _, now := range []int{1, 2, 3601, 3602} {
+		table.Refuse("cron", want("/a"), second(now))
+	}
+	require.Equal(t, Counts{Refused: 2, RefusedSince: second(1)}, table.Of("/a", second(7200)))
+	require.Empty(t, table.All(second(3*3600)))
+}
+
+func TestReadersDoNotHideAWriterThatPolls(t *testing.T) {
+	var table Table
+	table.Refuse("writer", want("/a"), second(1))
+	table.Follow([]engine.Event{{Kind: engine.EventGranted, Path: "/a", Mode: engine.Shared, Time: second(2)}})
+	require.Len(t, table.Pollers(second(3)), 1)
 }
 
 func TestFloodsDisplaceOnlyTheirOwnPaths(t *testing.T) {

@@ -13,7 +13,7 @@ func (q *request) attemptsAt(path string) *lockstepv1.Attempts {
 		return nil
 	}
 	c := q.server.attempts.Of(path, q.view.now)
-	if c.Refused == 0 {
+	if c.Refused == 0 && c.RefusedSince == 0 {
 		return nil
 	}
 	return &lockstepv1.Attempts{Granted: c.Granted, Refused: c.Refused, RefusedSinceNs: uint64(c.RefusedSince)}
