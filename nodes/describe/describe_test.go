@@ -49,6 +49,7 @@ var situations = []situation{
 	{name: "persistent and silent", session: `heard_ns: 8s`, grant: `persistent: true`},
 	{name: "left behind", grant: `persistent: true`, details: engine.GrantDetails{LockDelay: time.Minute}},
 	{name: "lease", session: leased, grant: timed},
+	{name: "lease of several locks, never extended", session: leased + ` grants: 50 ttl_ns: 90s`, grant: timed},
 	{name: "restored lease", session: leased, grant: timed, details: engine.GrantDetails{Final: true}},
 	{name: "lease without an end", session: leased},
 	{name: "Terraform, below", session: leased + ` label: "Terraform of ann"`, grant: `path: "/a/b/#state"`},

@@ -142,7 +142,9 @@ func (h *holder) leaseEnds() string {
 func (h *holder) outlook() string {
 	leased := h.session.GetLease()
 	endsByItself := h.timed() || !leased && !h.stays()
-	return phrase.If(h.asked() && !leased, "It has been asked to release the lock, and has not done so yet. ") +
+	unextended := leased && h.timed() && h.grant.GetUntilNs()-h.grant.GetSinceNs() == uint64(h.session.GetTtlNs())
+	return phrase.If(unextended, "It has never extended the "+h.noun()+". ") +
+		phrase.If(h.asked() && !leased, "It has been asked to release the lock, and has not done so yet. ") +
 		phrase.If(h.WaitsFor != "", "It "+h.waits()+". ") +
 		h.signsOfLife() +
 		phrase.If(h.timed() && !leased, " Its hold ends "+h.end()+".") +

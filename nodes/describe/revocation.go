@@ -20,8 +20,8 @@ func (h *holder) ifAsked() (s string) {
 		if h.Final {
 			return ""
 		}
-		s = "The " + h.noun() + " cannot be extended any more. " + who + " learns of that at its next extension, and may act until the end. " +
-			"The lock is freed " + h.end() + " at the latest."
+		s = "The service will refuse to extend the " + h.noun() + ". " + who + " learns of that at its next extension, " +
+			"and may act until the end. So the lock may stay held until the " + h.noun() + " ends " + h.end() + "." + h.otherLocks()
 	case leftBehind:
 		return "The lock is freed at once. Nobody uses it, but the next holder finds whatever the failed command has left behind."
 	case ended, endlessLease:
@@ -57,5 +57,14 @@ func (h *holder) ifTaken() string {
 	} else if h.Key {
 		protection = "Redis libraries check no fencing token, so two holders could work at once."
 	}
-	return h.subject(h.grant.GetSession()) + " loses the lock at once. " + risk + " " + next + " " + protection
+	return h.subject(h.grant.GetSession()) + " loses the lock at once. " + risk + " " + next + " " + protection + h.otherLocks()
+}
+
+// otherLocks says what a revocation does to the other locks of a lease with an end.
+func (h *holder) otherLocks() string {
+	if h.kind() != timedLease || h.session.GetGrants() < 2 {
+		return ""
+	}
+	return " The lease will also lose its " + phrase.Count(h.session.GetGrants()-1, "other lock") + " " + h.end() +
+		", because it can no longer be extended."
 }
