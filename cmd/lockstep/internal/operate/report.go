@@ -54,8 +54,8 @@ func reportCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 and sessions, and the reports that it has saved by itself when an alert fired. Only operators may
 do this. It works without a quorum, and leaves out the nodes that do not answer.
 
-The file has no passwords, keys, secrets, values or links. It does have the paths of locks, and the
-names and addresses of clients: look at it before you publish it.
+The file has no passwords, keys, secrets or values. It does have the paths of locks, and the
+addresses and labels of clients, which may name CI jobs: look at it before you publish it.
 
 Without FILE, it is named after the time. "-" writes to standard output.
 

@@ -32,6 +32,8 @@ type alert struct {
 	conditions []condition
 	// since says for each set of labels since when a condition has held.
 	since map[string]time.Time
+	// reported is when the last report that names the alert was due.
+	reported time.Time
 }
 
 // condition returns the labels of the series for which it holds. It must see the samples of each evaluation.
@@ -52,6 +54,16 @@ func (a *alert) fires(samples []metrics.Sample, now time.Time) (firing bool) {
 		}
 	}
 	return firing
+}
+
+// needsReport reports whether a series has begun to fire since the last report, and savePause has passed.
+func (a *alert) needsReport(now time.Time) bool {
+	for _, since := range a.since {
+		if began := since.Add(a.after); began.After(a.reported) && !began.After(now) {
+			return now.Sub(a.reported) >= savePause
+		}
+	}
+	return false
 }
 
 // parseAlerts returns the alerts of a rule file that a node evaluates.

@@ -55,3 +55,12 @@ func TestRuleThatANodeCannotEvaluateIsAnError(t *testing.T) {
 		assert.Error(t, err, text)
 	}
 }
+
+func TestSecondSeriesOfAnAlertGetsAReportAfterThePause(t *testing.T) {
+	start := time.Now()
+	a := alert{since: map[string]time.Time{"/a": start}, reported: start}
+	require.False(t, a.needsReport(start.Add(2*savePause)))
+	a.since["/b"] = start.Add(time.Minute)
+	require.False(t, a.needsReport(start.Add(savePause/2)))
+	require.True(t, a.needsReport(start.Add(savePause)))
+}

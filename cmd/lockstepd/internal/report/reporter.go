@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"slices"
 	"strings"
 	"time"
 
@@ -64,35 +63,32 @@ func New(deps Deps) (*Reporter, error) {
 func (r *Reporter) Run(ctx context.Context) {
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
-	var firing []string
-	tried := map[string]time.Time{}
 	for {
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
 			return
 		}
-		before := firing
-		firing = r.firing()
-		for _, name := range firing {
-			if !slices.Contains(before, name) && time.Since(tried[name]) >= savePause && !r.deps.Folder.hasRecent(name) {
-				tried[name] = time.Now()
-				r.save(name, firing)
-				break // the report names all of them
-			}
-		}
+		r.check()
 	}
 }
 
-// firing evaluates all alerts, and returns the names of those that fire.
-func (r *Reporter) firing() (names []string) {
+// check evaluates all alerts, and saves one report for those that need one.
+func (r *Reporter) check() {
 	samples, now := r.deps.Samples(), time.Now()
+	var firing, due []string
 	for _, a := range r.alerts {
 		if a.fires(samples, now) {
-			names = append(names, a.name)
+			firing = append(firing, a.name)
+		}
+		if a.needsReport(now) && !r.deps.Folder.hasRecent(a.name) {
+			a.reported = now
+			due = append(due, a.name)
 		}
 	}
-	return names
+	if len(due) > 0 {
+		r.save(due[0], firing)
+	}
 }
 
 func (r *Reporter) save(alert string, firing []string) {
