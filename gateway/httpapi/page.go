@@ -1,6 +1,8 @@
 package httpapi
 
 import (
+	"hash/crc32"
+	"net"
 	"net/http"
 	"sync"
 	"time"
@@ -11,21 +13,27 @@ import (
 
 // pageBudget limits how often a node sends the web page. The page needs no credentials, so no principal pays for it.
 type pageBudget struct {
-	mu     sync.Mutex
-	bucket ratelimit.TokenBucket
+	mu  sync.Mutex
+	all ratelimit.TokenBucket
+	// hosts keeps one host from using up all. Hosts share a bucket if their addresses have the same hash.
+	hosts [256]ratelimit.TokenBucket
 }
 
-const pagesPerSecond, pageBurst = 20, 100
+// The limits of one host. All hosts together get pageHosts times as much.
+const pagesPerSecond, pageBurst, pageHosts = 4, 40, 8
 
-func (b *pageBudget) allow(now time.Time) bool {
+func (b *pageBudget) allow(address string, now time.Time) bool {
+	host, _, _ := net.SplitHostPort(address)
+	own := &b.hosts[byte(crc32.ChecksumIEEE([]byte(host)))]
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.bucket.Allow(ratelimit.Limit{PerSecond: pagesPerSecond, Burst: pageBurst}, 1, now)
+	return own.Allow(ratelimit.Limit{PerSecond: pagesPerSecond, Burst: pageBurst}, 1, now) &&
+		b.all.Allow(ratelimit.Limit{PerSecond: pageHosts * pagesPerSecond, Burst: pageHosts * pageBurst}, 1, now)
 }
 
 func (s *Server) servePage(w http.ResponseWriter, r *http.Request) {
 	answerAndClose(w, r, func() {
-		if !s.pages.allow(s.clock.Now()) {
+		if !s.pages.allow(r.RemoteAddr, s.clock.Now()) {
 			w.Header().Set("Retry-After", "1")
 			http.Error(w, "This node is asked for its page too often. Reload it, or run `lockstep page`.", http.StatusTooManyRequests)
 			return

@@ -17,6 +17,7 @@ func TestPageNeedsNoCredentialsAndIsRationed(t *testing.T) {
 		}
 		require.Equal(t, "429", stranger.send(http.MethodGet, "/", nil).outcome)
 		b.user("a", "n1").want("200", "Lease/Acquire", `{"path":"/x"}`)
+		require.True(t, b.servers["n1"].pages.allow("192.0.2.1:1", clock.Now()), "another host")
 		clock.Sleep(time.Second)
 		require.Equal(t, "200", stranger.send(http.MethodGet, "/", nil).outcome)
 	})
