@@ -97,7 +97,7 @@ func (d *dialer) dial(ctx context.Context, network, _ string) (net.Conn, error) 
 			return conn, nil
 		case err = <-failed:
 			failures++
-		case <-time.After(headStart):
+		case <-time.After(headStart): //nolint:forbidigo // real sockets, which are never simulated
 		}
 	}
 	return nil, err

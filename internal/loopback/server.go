@@ -14,13 +14,9 @@ import (
 	"lockstep/gateway/page"
 )
 
-// Listen listens on a port of 127.0.0.1. If that is the usual port and it is busy, Listen takes any free one.
-func Listen(port, usual uint16) (net.Listener, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(int(port)))
-	if err != nil && port == usual {
-		return net.Listen("tcp", "127.0.0.1:0")
-	}
-	return listener, err
+// Listen listens on a port of 127.0.0.1, or with 0 on any free one.
+func Listen(port uint16) (net.Listener, error) {
+	return net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(int(port)))
 }
 
 // Serve serves the page in the background, and passes all other requests to api. The caller must close the result.

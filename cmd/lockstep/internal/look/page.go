@@ -15,9 +15,6 @@ import (
 	"lockstep/transport/certs"
 )
 
-// defaultPagePort is the same for everybody, so that the address of a view works for a colleague.
-const defaultPagePort = 7409
-
 func pageCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "page",
@@ -28,13 +25,14 @@ certificate and no password.
 
 The address lets in one browser, and works once. Other users of this machine and other web
 sites cannot use the page. The address of a view, as the browser shows it, contains no secret.
-It works for a colleague who runs "lockstep page" for the same cluster.`,
+A colleague opens the same view by pasting it into the search box of their own page.`,
 		Example: `  lockstep page
-  lockstep page --cluster prod --port 8080
-  ssh -t -L 7409:127.0.0.1:7409 bastion lockstep page`,
+  lockstep page --cluster prod
+  ssh -t -L 7409:127.0.0.1:7409 bastion lockstep page --port 7409`,
 		Args: cli.ExactArgs(),
 	}
-	port := cmd.Flags().Uint16("port", defaultPagePort, "`port` on 127.0.0.1; 0 for any free one")
+	// Whoever serves a known port first can leave a service worker in the browser, which would read the next ticket.
+	port := cmd.Flags().Uint16("port", 0, "`port` on 127.0.0.1; fix it only if you trust the users of this machine (default: any free one)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return servePage(cmd.Context(), conn, out, *port) }
 	return cmd
 }
@@ -45,7 +43,7 @@ func servePage(ctx context.Context, conn *cli.Connector, out cli.Output, port ui
 		return err
 	}
 	defer c.Close()
-	listener, err := loopback.Listen(port, defaultPagePort)
+	listener, err := loopback.Listen(port)
 	if err != nil {
 		return cli.Usagef("lockstep page: %v: choose another port with --port", err)
 	}

@@ -15,7 +15,10 @@ const DefaultHTTPPort = 7410
 
 // servePlain serves them to everybody on this machine, with the certificate of the cluster's clients, and returns their URL.
 func servePlain(layout launch.Layout, plan *launch.Plan, port uint16) (address string, server io.Closer, err error) {
-	listener, err := loopback.Listen(port, DefaultHTTPPort)
+	listener, err := loopback.Listen(port)
+	if err != nil && port == DefaultHTTPPort {
+		listener, err = loopback.Listen(0)
+	}
 	if err != nil {
 		return "", nil, fmt.Errorf("port %d is %w: choose another one with --http-port (%w)", port, launch.ErrBusy, err)
 	}
