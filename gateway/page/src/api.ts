@@ -1,5 +1,5 @@
 // The page's only contact with the cluster: the public HTTP API, at addresses relative to the page.
-import { randomSecret, secret } from "./credentials";
+import { isPassword, randomSecret, secret } from "./credentials";
 import { Store } from "./store";
 import type * as v1 from "./v1";
 
@@ -38,7 +38,17 @@ export class Failure extends Error {
   }
 }
 
-export const asFailure = (error: unknown) => (error instanceof Failure ? error : new Failure("unavailable", "", "no node answers"));
+export function asFailure(error: unknown): Failure {
+  if (error instanceof Failure) {
+    return error;
+  }
+  const ownCommand = secret.value && !isPassword(secret.value) && error instanceof TypeError;
+  return new Failure(
+    "unavailable",
+    "",
+    ownCommand ? '"lockstep page" has stopped, or cannot be reached' : `${location.host} does not answer`,
+  );
+}
 
 export const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 

@@ -109,7 +109,7 @@ function Health({ cluster: { data, failure } }: Pick<ViewProps, "cluster">) {
   if (failure) return <Badge tone="bad">no answer</Badge>;
   if (!data) return <Badge>connecting</Badge>;
   if (!data.leader) return <Badge tone="bad">no quorum</Badge>;
-  if (!data.findings) return <Badge tone="good">healthy</Badge>;
+  if (!data.findings) return <Badge tone="good">nodes healthy</Badge>;
   return <Badge tone={data.findings[0].critical ? "bad" : "warn"}>{counted(data.findings.length, "problem")}</Badge>;
 }
 
@@ -127,12 +127,21 @@ function Search() {
   }, []);
   function submit(event: Event): void {
     event.preventDefault();
-    location.hash = address("locks", { search: input.current!.value.trim() });
+    const search = input.current!.value.trim();
+    const pastedView = /^https?:\/\/[^#]*(#\/.*)/.exec(search)?.[1];
+    location.hash = pastedView ?? address("locks", { search });
     input.current!.value = "";
   }
   return (
     <form role="search" onSubmit={submit}>
-      <input ref={input} type="search" aria-label="Find a lock" aria-keyshortcuts="/" placeholder="Find a lock" autocapitalize="off" />
+      <input
+        ref={input}
+        type="search"
+        aria-label="Find a lock"
+        aria-keyshortcuts="/"
+        placeholder="Find a lock, or paste a link"
+        autocapitalize="off"
+      />
       <kbd aria-hidden="true">/</kbd>
     </form>
   );

@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { asFailure, check, type Failure } from "./api";
 import { secret, setSecret } from "./credentials";
 import { sentence } from "./format";
-import { Command, Icon, Notice } from "./parts";
+import { Command, Icon, Notice, withCode } from "./parts";
 
 export const Login = ({ failure }: { failure: Failure }) => (
   <main class="login card">
@@ -41,7 +41,7 @@ function PasswordForm({ ended }: { ended: string }) {
         Password
         <input type="password" autocomplete="current-password" autofocus required onInput={(e) => setPassword(e.currentTarget.value)} />
       </label>
-      {problem && <Notice tone="bad">{sentence(problem)}</Notice>}
+      {problem && <Notice tone="bad">{withCode(sentence(problem))}</Notice>}
       <button class="primary" disabled={busy}>
         Log in
       </button>

@@ -52,6 +52,9 @@ export const Empty = ({ title, children }: Parent & { title: string }) => (
   </div>
 );
 
+/** withCode sets what is between backquotes as code. */
+export const withCode = (text: string) => text.split("`").map((part, i) => (i % 2 ? <code>{part}</code> : part));
+
 export function Command({ line }: { line: string }) {
   const [copied, setCopied] = useState(false);
   async function copy(): Promise<void> {
@@ -93,7 +96,7 @@ export function Loaded<T extends Answer>({
 }) {
   const { data, failure } = from;
   if (!data) {
-    return failure ? <Notice tone="bad">{sentence(failure.message)}</Notice> : <p class="loading">Loading…</p>;
+    return failure ? <Notice tone="bad">{withCode(sentence(failure.message))}</Notice> : <p class="loading">Loading…</p>;
   }
   const at = new Snapshot(data);
   return (
@@ -106,7 +109,7 @@ export function Loaded<T extends Answer>({
       {!failure && !data.info?.linearizable && (
         <Notice tone="warn">
           <strong>Stale.</strong> No leader answers. This is the last state that {data.info?.node} knows
-          {ms(data.info?.ageNs) > 0 && `, and at most ${duration(ms(data.info?.ageNs))} old`}.
+          {ms(data.info?.ageNs) > second && `, and at most ${duration(ms(data.info?.ageNs))} old`}.
         </Notice>
       )}
       {children(data, at)}
@@ -168,6 +171,7 @@ export function GrantBadges({ at, grant }: { at: Snapshot; grant: v1.GrantJson }
     <>
       {grant.revocation && <Badge tone="warn">asked to release</Badge>}
       {s?.ending && !s.lease && <Badge tone="warn">silent for {duration(silence(s))}</Badge>}
+      {(s?.lease || !grant.session) && !grant.untilNs && <Badge>never expires</Badge>}
       {grant.untilNs && <Badge>expires in {duration(at.until(grant.untilNs))}</Badge>}
     </>
   );

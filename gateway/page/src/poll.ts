@@ -28,6 +28,7 @@ export function usePoll<T>(load: () => Promise<T>, pause: number, key = ""): Pol
     let active = true;
     async function run(): Promise<void> {
       while (active) {
+        const began = performance.now();
         try {
           const data = await latest.current();
           if (active) {
@@ -42,7 +43,7 @@ export function usePoll<T>(load: () => Promise<T>, pause: number, key = ""): Pol
             return;
           }
         }
-        await sleep(pause);
+        await sleep(Math.max(pause, performance.now() - began)); // a slow answer may mean that the principal has used up its share
         await whenVisible();
       }
     }

@@ -149,6 +149,7 @@ test("other sites and other users cannot use the page", () =>
     await shows(site, /Nobody is waiting/);
     command.kill("SIGINT");
     assert.equal(await command.ended, 0);
+    await shows(own, /"lockstep page" has stopped/);
   }));
 
 test("a password shows what its principal may see and do, at a node and under a prefix", () =>

@@ -34,7 +34,7 @@ export async function eventually(condition, what = () => condition) {
     }
     await sleep(50);
   }
-  assert.fail(`waited in vain for ${await what()}`);
+  assert.fail(`timed out waiting for ${await what()}`);
 }
 
 /** shows waits until the text of an element matches. */

@@ -34,9 +34,9 @@ await Rig.run(async (rig) => {
   await photograph("normal", roots[0].path);
   await photograph("phone", roots[0].path, { colorScheme: "dark", viewport: { width: 390, height: 800 } });
 
-  await rig.shell("lockstep policy /ledger --deadlocks timeout");
-  await rig.deadlock(["/ledger/eu", "/ledger/us"], ["app@batch-1[812] import", "app@batch-2[77] export"]);
-  await photograph("deadlock", "/ledger/eu", { colorScheme: "dark" });
+  await rig.shell("lockstep policy /stock --deadlocks timeout");
+  await rig.deadlock(["/stock/eu", "/stock/us"], ["app@batch-1[812] import", "app@batch-2[77] export"]);
+  await photograph("deadlock", "/stock/eu", { colorScheme: "dark" });
 
   await rig.fill(100_000);
   await photograph("large", roots.at(-1).path);

@@ -37,7 +37,7 @@ test("a blocked deployment among 10,000 locks is traced to its holder and freed 
     const page = await rig.open(await rig.start("lockstep", "page").printed(/(http:\S+)/));
     await shows(
       page,
-      new RegExp(`^/zz/db held by .*\\[${migration.pid}].* 2 waiting .* ties up /zz/deploy, .*\\[${deployment.pid}]`),
+      new RegExp(`^/zz/db held by .*\\[${migration.pid}].* 2 held up .* ties up /zz/deploy, .*\\[${deployment.pid}]`),
       ".tree",
     );
     await page.locator(".tree .title a").click();
@@ -85,6 +85,8 @@ test("the keyboard finds a lock and takes it away", () =>
     await page.locator("dialog input:focus").waitFor();
     await page.keyboard.type("it hangs\n");
     await shows(page, /ci-7 .* taken away by .*it hangs/, "table");
+    await page.keyboard.type("/http://127.0.0.1:1/#/lock?path=/carts/100007\n");
+    await shows(page, /100007 is held/);
   }));
 
 test("each view is accessible, fits a phone, and shows a command that works", () =>

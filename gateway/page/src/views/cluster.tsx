@@ -1,6 +1,6 @@
 import type { ViewProps } from "../app";
 import { command, count, counted, dateAndTime, day, duration, ms, second, sentence, size, timeOfDay } from "../format";
-import { Badge, Command, Heading, Notice } from "../parts";
+import { Badge, Command, Heading, Notice, withCode } from "../parts";
 import type * as v1 from "../v1";
 
 export function Cluster({ cluster: { data, failure, at } }: ViewProps) {
@@ -42,9 +42,6 @@ export function Cluster({ cluster: { data, failure, at } }: ViewProps) {
     </>
   );
 }
-
-/** withCode sets what is between backquotes as code. */
-const withCode = (text: string) => text.split("`").map((part, i) => (i % 2 ? <code>{part}</code> : part));
 
 interface NodeProps {
   node: v1.Cluster_NodeJson;

@@ -5,7 +5,7 @@ import { address } from "../route";
 import type { Snapshot } from "../snapshot";
 import type * as v1 from "../v1";
 import { type Arrow, type Box, Drawing, narrow } from "./drawing";
-import { useWaitGraph } from "./stuck";
+import { nobodyWaits, useWaitGraph } from "./stuck";
 
 export function Graph({ query }: ViewProps) {
   const prefix = prefixOf(query.prefix);
@@ -20,7 +20,7 @@ export function Graph({ query }: ViewProps) {
       <Loaded from={graph}>
         {({ roots = [], totalRoots = 0 }, at) => (
           <>
-            {!roots.length && <Empty title="Nobody is waiting">A chain of waits is drawn here while it lasts.</Empty>}
+            {!roots.length && <Empty title={nobodyWaits(prefix)}>A chain of waits is drawn here while it lasts.</Empty>}
             <div class="gallery">
               {roots.map((root) => (
                 <div key={root.path} class="card">

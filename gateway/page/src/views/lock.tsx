@@ -17,6 +17,7 @@ export function Lock({ query: { path = "" }, cluster }: ViewProps) {
   const [outcome, setOutcome] = useState("");
   const load = async () => (await read("LockService/Explain", { path, describe: true, limit: 20 })).explanation;
   const explained = usePoll(load, second, outcome);
+  const waitsFor = explained.data?.description?.holders?.find((holder) => holder.waitsFor)?.waitsFor;
   function close(result: string): void {
     setRevocation(undefined);
     setOutcome(result);
@@ -39,13 +40,14 @@ export function Lock({ query: { path = "" }, cluster }: ViewProps) {
                 onRevoke={x.info?.linearizable && !explained.failure ? setRevocation : undefined}
               />
             ))}
+            <MoreHolders of={x} />
             {x.waiters && <Queue of={x} />}
-            <Chain path={path} />
+            {(x.waiters || waitsFor) && <Chain key={waitsFor} path={waitsFor ?? path} always={Boolean(waitsFor)} />}
             <Timeline at={at} path={path} lock={x.lock ?? {}} />
             {x.lock?.value && <Value value={x.lock.value} />}
             {x.description?.advice && <Advice advice={x.description.advice} />}
             <p class="pager">
-              <a href={address("graph", { prefix: path })}>Who waits for whom</a>
+              <a href={address("graph", { prefix: waitsFor ?? path })}>Who waits for whom</a>
               <a href={address("events", { prefix: path })}>Live events</a>
             </p>
           </>
@@ -73,6 +75,7 @@ function Holder({ at, of, holder, onRevoke }: HolderProps) {
     For: <Age at={at} since={grant.sinceNs} />,
     Mode: modeOf(grant),
     Token: grant.token,
+    [session?.lease ? "Lease" : "Session"]: grant.session,
     Principal: session?.principal,
     Address: session?.address,
     Link: grant.link && <JobLink link={grant.link} />,
@@ -119,6 +122,20 @@ function Holder({ at, of, holder, onRevoke }: HolderProps) {
   );
 }
 
+function MoreHolders({ of: { description, lock = {} } }: { of: v1.ExplanationJson }) {
+  const more = (lock.holders?.length ?? 0) + (lock.moreHolders ?? 0) - (description?.holders?.length ?? 0);
+  return (
+    more > 0 && (
+      <div class="heading">
+        <p>And {counted(more, "more holder")}.</p>
+        <Command line={command("locks", lock.path)} />
+      </div>
+    )
+  );
+}
+
+const maxReasons = 3;
+
 function Queue({ of: { description = {}, lock = {} } }: { of: v1.ExplanationJson }) {
   const { requests = [] } = description;
   const more = (lock.waiters ?? 0) - requests.length;
@@ -131,11 +148,12 @@ function Queue({ of: { description = {}, lock = {} } }: { of: v1.ExplanationJson
         {requests.map((request) => (
           <li key={request.waiter}>
             <p>{request.says}</p>
-            {request.because?.map((reason, i) => (
+            {request.because?.slice(0, maxReasons).map((reason, i) => (
               <p class="muted">
                 {i ? "and" : "because"} {reason}
               </p>
             ))}
+            {request.because?.[maxReasons] && <p class="muted">and for further reasons</p>}
           </li>
         ))}
       </ol>
@@ -149,11 +167,11 @@ function Queue({ of: { description = {}, lock = {} } }: { of: v1.ExplanationJson
   );
 }
 
-/** Chain shows the tree of waits to which the lock belongs, if that has further locks. */
-function Chain({ path }: { path: string }) {
+/** Chain shows the tree of waits to which a lock belongs. Unless always is set, it omits a tree that is only a queue. */
+function Chain({ path, always }: { path: string; always: boolean }) {
   const graph = useWaitGraph(path, 1).data ?? {};
   const root = graph.roots?.[0];
-  if (!root?.requests?.some((request) => request.holds)) {
+  if (!root?.requests?.some((request) => always || request.holds)) {
     return null;
   }
   return (

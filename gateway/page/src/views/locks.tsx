@@ -40,8 +40,7 @@ export function Locks({ query }: ViewProps) {
               <LockTable at={at} locks={locks} />
             ) : (
               <Empty title={path || client || host || session || total ? "No lock matches" : "No lock is in use"}>
-                A lock is listed while it is held, is waited for, or has a value.{" "}
-                {path?.startsWith("/") && <a href={address("lock", { path })}>Show the history of {path}</a>}
+                A lock is listed while it is held, is waited for, or has a value. {path && <OtherSearches text={path} />}
               </Empty>
             )}
             <Pager skip={search.skip} shown={locks.length} total={total} />
@@ -49,6 +48,19 @@ export function Locks({ query }: ViewProps) {
         )}
       </Loaded>
     </>
+  );
+}
+
+/** OtherSearches offers what else a text that is part of no path may mean. */
+function OtherSearches({ text }: { text: string }) {
+  const key = text.replace(/[ /%]/g, encodeURIComponent);
+  return (
+    <span class="pager">
+      {text.startsWith("/") && <a href={address("lock", { path: text })}>Show the history of this path</a>}
+      <a href={address("locks", { client: text })}>Search clients</a>
+      <a href={address("locks", { host: text })}>Search hosts</a>
+      {key !== text && <a href={address("locks", { search: key })}>Search Redis keys</a>}
+    </span>
   );
 }
 

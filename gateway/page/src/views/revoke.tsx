@@ -30,7 +30,11 @@ export function Confirmation({ holder, name, now, cluster, onClose }: Props) {
     setBusy(true);
     try {
       const ended = await revoke({ path, token, now, reason });
-      onClose(ended ? `You have taken ${path} from ${name}.` : `You have asked ${name} to release ${path}.`);
+      onClose(
+        ended
+          ? `You have taken ${path} from ${name}.`
+          : `You have asked ${name} to release ${path}. It keeps the lock until it does, or until its time runs out.`,
+      );
     } catch (error) {
       setFailure(asFailure(error));
       setBusy(false);
@@ -53,7 +57,7 @@ export function Confirmation({ holder, name, now, cluster, onClose }: Props) {
         </h2>
         <Notice tone="warn">{now ? holder.ifTaken : holder.ifAsked}</Notice>
         <p class="muted">
-          This affects only the grant with token {token} in the cluster <b>{cluster}</b>, and never a later holder.
+          This revokes the grant with token {token} in the cluster <b>{cluster}</b>. It cannot hit a later holder.
         </p>
         <label>
           Reason, for the holder and the audit log

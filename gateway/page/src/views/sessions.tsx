@@ -46,7 +46,8 @@ export function Sessions({ query }: ViewProps) {
 
 /** steadily keeps healthy sessions from changing places with each heartbeat. */
 function steadily(a: v1.SessionInfoJson, b: v1.SessionInfoJson): number {
-  return (a.ending ? 0 : Number(a.session)) - (b.ending ? 0 : Number(b.session));
+  const rank = (s: v1.SessionInfoJson) => (s.ending || s.remainingNs ? 0 : Number(s.session));
+  return rank(a) - rank(b);
 }
 
 const SessionTable = ({ at, sessions }: { at: Snapshot; sessions: v1.SessionInfoJson[] }) => (

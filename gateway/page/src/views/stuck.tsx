@@ -45,7 +45,7 @@ export function Stuck({ query, cluster }: ViewProps) {
           );
           return (
             <>
-              {!roots.length && <NobodyWaits unused={Boolean(status && !status.countsHidden && !status.locks)} />}
+              {!roots.length && <NobodyWaits prefix={prefix} unused={Boolean(status && !status.countsHidden && !status.locks)} />}
               {stuck.map(tree)}
               {brief.length > 0 && <h2>Waits of less than {duration(longWait)}</h2>}
               {brief.map(tree)}
@@ -81,8 +81,10 @@ function Totals({ status }: { status: v1.StatusJson }) {
   );
 }
 
-const NobodyWaits = ({ unused }: { unused: boolean }) => (
-  <Empty title="Nobody is waiting">
+export const nobodyWaits = (prefix: string) => `Nobody is waiting${prefix === "/" ? "" : ` for ${prefix} or ${prefix}/…`}`;
+
+const NobodyWaits = ({ prefix, unused }: { prefix: string; unused: boolean }) => (
+  <Empty title={nobodyWaits(prefix)}>
     {unused ? (
       <>
         No lock is in use. To have something to look at, run <code>lockstep demo</code>.
@@ -107,7 +109,8 @@ export function Tree({ at, lock, open }: LockProps & { open: boolean }) {
           <Holders at={at} lock={lock} />
         </div>
         <p class="weight">
-          <b>{lock.waiters ? `${count(lock.waiters)} waiting` : "retrying"}</b> for up to {duration(longest)}
+          <b>{lock.waiters ? `${count(lock.waiters)} held up` : "callers refused"}</b> {(lock.waiters ?? 0) > 1 && "the first "}for{" "}
+          {duration(longest)}
         </p>
       </div>
       {open && <Requests at={at} lock={lock} />}
@@ -143,12 +146,13 @@ function Requests({ at, lock }: LockProps) {
                 for <Path path={waiter.path} />
               </>
             )}
+            {(waiter.mode !== "MODE_EXCLUSIVE" || lock.holders?.some((grant) => grant.mode !== waiter.mode)) && ` (${modeOf(waiter)})`}
             {holds && ", which ties up"}
           </p>
           {holds && (
             <ul>
               {holds.map((held) => (
-                <Held key={held.path} at={at} lock={held} />
+                <Held key={held.path} at={at} lock={held} waiting={waiter.session} />
               ))}
               {moreHolds && <li>{counted(moreHolds, "more lock")}</li>}
             </ul>
@@ -171,13 +175,13 @@ function Requests({ at, lock }: LockProps) {
   );
 }
 
-const Held = ({ at, lock }: LockProps) => (
+const Held = ({ at, lock, waiting }: LockProps & { waiting?: string }) => (
   <li>
     <p>
       <Icon name="lock" /> <Path path={lock.path} />
-      {lock.holders && (
+      {lock.holders && lock.holders[0].session !== waiting && (
         <>
-          , held by <Client at={at} session={lock.holders[0].session} />
+          , held by its parent <Client at={at} session={lock.holders[0].session} />
         </>
       )}{" "}
       <JobLink link={lock.holders?.[0].link} />{" "}

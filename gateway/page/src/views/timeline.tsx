@@ -47,8 +47,8 @@ const endings: Record<string, { says: string; lost?: boolean } | undefined> = {
 /** useHistory searches only after the holders have changed, and once more, because the audit log is written a moment later. */
 function useHistory(at: Snapshot, path: string, lock: v1.LockJson) {
   const last = useRef({ state: "", searches: 0, history: {} as v1.HistoryJson });
-  return usePoll(async () => {
-    const state = `${lock.lastToken} ${lock.holders?.map((grant) => grant.token)}`;
+  const state = `${lock.lastToken} ${lock.holders?.map((grant) => grant.token)}`;
+  const polled = usePoll(async () => {
     const searches = state === last.current.state ? last.current.searches : 0;
     if (searches < 2) {
       const { history = {} } = await call("LockService/ListHistory", {
@@ -63,6 +63,7 @@ function useHistory(at: Snapshot, path: string, lock: v1.LockJson) {
     }
     return last.current.history;
   }, 3 * second);
+  return { ...polled, upToDate: state === last.current.state };
 }
 
 /** pastHolds returns the grants that have ended, the latest first. */
@@ -81,7 +82,7 @@ function pastHolds(history: v1.HistoryJson = {}): Hold[] {
 }
 
 export function Timeline({ at, path, lock }: { at: Snapshot; path: string; lock: v1.LockJson }) {
-  const { data, failure } = useHistory(at, path, lock);
+  const { data, failure, upToDate } = useHistory(at, path, lock);
   const past = pastHolds(data);
   const current = (at.now ? (lock.holders ?? []) : [])
     .filter((grant) => !past.some((hold) => hold.token === grant.token))
@@ -106,6 +107,7 @@ export function Timeline({ at, path, lock }: { at: Snapshot; path: string; lock:
         {!data && !failure && "Searching the audit log… "}
         {failure && `The audit log is not available. ${sentence(failure.message)} `}
         {data &&
+          upToDate &&
           !past.length &&
           (data.next
             ? "The latest part of the audit log has no earlier holder. "
