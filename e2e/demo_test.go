@@ -12,18 +12,19 @@ import (
 func TestDemoShowsTroublesAndCleansUp(t *testing.T) {
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	demo := c.CLI(t, "demo")
-	out := tells(t, c, "is itself waiting for /demo/db/schema, in a nested session", "explain", "/demo/deploy/production")
+	out := tells(t, c, "is itself waiting for /demo-shop/db/schema, in a nested session", "explain", "/demo-shop/deploy/production")
 	assert.Regexp(t, `Link: +https://ci.example.com/`, out)
 	assert.Contains(t, ends(t, c, 75, "demo"), "another demo seems to be running")
-	tells(t, c, "transfer waited for /demo/accounts/", "deadlocks")
-	tells(t, c, "Unless it comes back", "explain", "/demo/reports/sales")
-	tells(t, c, "/demo/search/shard-23", "locks", "/demo")
+	tells(t, c, "transfer waited for /demo-shop/accounts/", "deadlocks")
+	tells(t, c, "Unless it comes back", "explain", "/demo-shop/reports/sales")
+	tells(t, c, "/demo-shop/search/shard-23", "locks", "/demo-shop")
+	ends(t, c, 0, "lock", "/demo", "--wait", "5s", "--", "true") // the next step of the README
 
-	ends(t, c, 0, "release", "/demo/db/schema", "--force")
-	tells(t, c, "check-schema", "history", "/demo/db/schema")
+	ends(t, c, 0, "release", "/demo-shop/db/schema", "--force")
+	tells(t, c, "check-schema", "history", "/demo-shop/db/schema")
 	demo.Line(t, "lockstep: the migration has given up its lock")
 
 	demo.Signal(t, syscall.SIGINT)
 	assert.Zero(t, demo.Wait(t))
-	assert.NotContains(t, ends(t, c, 0, "locks"), "/demo/")
+	assert.NotContains(t, ends(t, c, 0, "locks"), "/demo-shop/")
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // Root is the namespace of all locks.
-const Root = "/demo"
+const Root = "/demo-shop"
 
 // ttl is the TTL of all sessions.
 const ttl = 20 * time.Second
