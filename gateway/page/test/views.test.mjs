@@ -37,7 +37,7 @@ test("a blocked deployment among 10,000 locks is traced to its holder and freed 
     const page = await rig.open(await rig.start("lockstep", "page").printed(/(http:\S+)/));
     await shows(
       page,
-      new RegExp(`^/zz/db held by .*\\[${migration.pid}].* 2 held up .* ties up /zz/deploy, .*\\[${deployment.pid}]`),
+      new RegExp(`^/zz/db held by .*\\[${migration.pid}].* 2 blocked .* ties up /zz/deploy, .*\\[${deployment.pid}]`),
       ".tree",
     );
     await page.locator(".tree .title a").click();

@@ -109,7 +109,7 @@ export function Tree({ at, lock, open }: LockProps & { open: boolean }) {
           <Holders at={at} lock={lock} />
         </div>
         <p class="weight">
-          <b>{lock.waiters ? `${count(lock.waiters)} held up` : "callers refused"}</b> {(lock.waiters ?? 0) > 1 && "the first "}for{" "}
+          <b>{lock.waiters ? `${count(lock.waiters)} blocked` : "callers refused"}</b> {(lock.waiters ?? 0) > 1 && "the first "}for{" "}
           {duration(longest)}
         </p>
       </div>
