@@ -51,6 +51,7 @@ var recipes = []struct {
 	{name: "apiVersion: batch/v1", run: runCronJob},
 	{name: "kubectl create secret", unrun: "it needs Kubernetes"},
 	{name: "lockstep locks", run: runCommands},
+	{name: "lockstep waiters --tree", run: runCommands},
 	{name: "lockstep lock /jobs/report", run: runFencedUpdate},
 	{name: "lockstep lock /cron/lockstep-backup", run: runBackup},
 }
