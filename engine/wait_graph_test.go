@@ -241,11 +241,23 @@ func requireTrueTrees(t require.TestingT, view *FilteredView, g WaitGraph) {
 			agrees := slices.ContainsFunc(x.By, func(o InTheWay) bool {
 				return r.Behind != 0 && o.Ahead != nil || r.Behind == 0 && o.Ahead == nil && o.Path == l.Path
 			})
-			require.True(t, agrees || x.More || l.Path == "" && x.Hidden || len(x.By) == 0 && !x.Hidden && len(l.Holders) == 0,
-				"%+v is below %s, but explained as %+v", r, l.Path, x)
+			// A request that a later entry will grant is listed at its lock, whose holders may block other requests.
+			unblocked := len(x.By) == 0 && !x.Hidden && (len(l.Holders) == 0 || len(l.Requests) > 1 && r.Behind == 0 && l.Path == r.Waiter.Path)
+			hidden := x.Hidden || blockedAtHiddenParent(view, &x)
+			require.True(t, agrees || x.More || l.Path == "" && hidden || unblocked, "%+v is below %+v, but explained as %+v", r, l, x)
 		}
 	})
 	require.True(t, cut || len(unseen) == 0, "missing: %v", unseen)
+}
+
+// blockedAtHiddenParent reports whether a request also wants a hidden lock, below which something visible is in its way. The graph stops
+// at the hidden lock, while the explanation names what is below it.
+func blockedAtHiddenParent(view *FilteredView, x *Explained) bool {
+	w, _ := view.view.waiting.Get(x.Waiter.ID)
+	return slices.ContainsFunc(w.requested, func(want LockRequest) bool {
+		below := func(o InTheWay) bool { return o.Mode == 0 && rights.Covers(want.Path, o.Path) }
+		return !view.Reads(want.Path) && slices.ContainsFunc(x.By, below)
+	})
 }
 
 func BenchmarkWaitGraph(b *testing.B) {
