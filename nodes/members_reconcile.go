@@ -95,11 +95,14 @@ func (n *Node) nextStep(raft *raftwire.Raft, m raftwire.Server, committed uint64
 		m.Replaces = ""
 		return "it has taken the place of another member", put
 	case m.Voter && m.Replaces != "":
-		if left, silent := n.without(raft, old.Node); left-len(silent) > left/2 && stored && n.answers(m.Node) {
+		if n.hasQuorumWithout(raft, old.Node) && stored && n.answers(m.Node) {
 			return "it takes the place of " + old.Node, remove
 		}
 	case m.Joining && m.Disk != "" && stored && keeper.Gathered(committed) && n.answers(m.Node):
 		if both && old.Voter && !n.answers(old.Node) {
+			if !n.hasQuorumWithout(raft, old.Node) {
+				return "", nil // the removal could not be committed, not even after old has returned
+			}
 			return "it takes the place of " + old.Node + ", which is lost", remove
 		}
 		m.Joining, m.Voter = false, true

@@ -262,6 +262,26 @@ func TestMemberTakesThePlaceOfAnother(t *testing.T) {
 	}
 }
 
+// A voter that stops during its replacement keeps its vote while the others have no quorum without it.
+func TestNeededVoterIsNotReplaced(t *testing.T) {
+	inCluster(t, nodestest.Config{Latency: 10 * time.Millisecond}, func(t *testing.T, c *nodestest.Cluster) {
+		leader, others := c.Node(c.Leader()), c.Followers()
+		old, lost := others[0], others[1]
+		c.Prepare(nodestest.Extra{Host: "n4"})
+		c.Restart("n4")
+		require.NoError(t, leader.AddReplica(t.Context(), "n4", "n4:1"))
+		settle(c, 5*time.Second)
+		c.Crash(lost)
+		require.NoError(t, leader.ReplaceBy(t.Context(), old, "n4", "n4:1"))
+		c.Shutdown(old)
+		settle(c, 5*time.Second)
+		c.Restart(old)
+		c.Await("the new node has taken over", func() bool {
+			return c.Leading() != "" && memberOf(c, "n4").Voter && memberOf(c, old).Node == ""
+		})
+	})
+}
+
 // After a replacement, the replaced node can join again, and then stays.
 func TestReplacedNodeJoinsAgain(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
