@@ -44,7 +44,7 @@ var identityKinds = []Kind{
 	},
 	{
 		Name: "rolled-back-disk", Family: disk, Needs: CanExchange | CanCrash, MinDuration: 2 * time.Second, when: severalVoters,
-		Tests: copiesDoNotVote,
+		Tests: copiesDoNotVote, Often: true,
 		Does:  "a node is started with an old copy of its disk, while no other fault affects a node",
 		Heals: "the node gets its own disk back",
 		takes: []parameter{anyNode},

@@ -41,7 +41,7 @@ var memberKinds = []Kind{
 	},
 	{
 		Name: "promote", Family: membership, Needs: CanChangeMembers, MinDuration: time.Second,
-		when:  func(c Cluster) bool { return len(c.Nonvoters)+len(c.Spares) > 0 },
+		when:  withCandidates,
 		Tests: changeIsCommitted,
 		Does:  "a non-voter or a spare becomes a voter",
 		Heals: "the node is removed and joins again as a non-voter",
@@ -64,13 +64,55 @@ var memberKinds = []Kind{
 		takes: []parameter{anyNode},
 		begin: replace,
 	},
+	{
+		Name: "replace-running", Family: membership, Needs: CanChangeMembers, MinDuration: time.Second, when: withCandidates,
+		Tests: changeIsCommitted,
+		Does:  "the cluster is asked to let a non-voter or a spare take the place of a voter",
+		Heals: "the old voter joins again as a non-voter",
+		takes: []parameter{anyNode},
+		begin: func(in *Injection, v values) error { return replaceBy(in, v, false /* crash */) },
+	},
+	{
+		Name: "replace-crashed", Family: membership, Needs: CanChangeMembers | CanCrash, MinDuration: 3 * time.Second, Often: true,
+		when:  func(c Cluster) bool { return threeVoters(c) && withCandidates(c) },
+		Tests: changeIsCommitted,
+		Does:  "a voter crashes, and the cluster is asked to let a non-voter or a spare take its place",
+		Heals: "the old voter starts, and joins again as a non-voter",
+		takes: []parameter{anyNode},
+		begin: func(in *Injection, v values) error { return replaceBy(in, v, true /* crash */) },
+	},
+	{
+		Name: "demote", Family: membership, Needs: CanChangeMembers, MinDuration: time.Second, when: threeVoters,
+		Tests: changeIsCommitted,
+		Does:  "a voter, possibly the leader, becomes a non-voter",
+		Heals: "the node becomes a voter again",
+		takes: []parameter{anyNode},
+		begin: demote,
+	},
+	{
+		Name: "set-address", Family: membership, Needs: CanChangeMembers | CanReset, MinDuration: 6 * time.Second,
+		Tests: changeIsCommitted,
+		Does:  "a member gets another address, and later loses its connections to the others",
+		Heals: "nothing changes: the node keeps that address",
+		takes: []parameter{anyNode},
+		begin: setAddress,
+	},
+	{
+		Name: "requested-transfer", Family: membership, Needs: CanChangeMembers, MinDuration: 0, when: severalVoters,
+		Tests: leaderGivesWay,
+		Does:  "an operator asks the cluster to let another voter lead",
+		Heals: "nothing changes: the fault is a single event",
+		takes: []parameter{follower},
+		begin: func(in *Injection, v values) error { return in.one(v.who, in.voters(), in.request(in.target.HandOver)) },
+	},
 }
 
 // membership is the family of membership changes.
 const membership = "membership"
 
-func severalVoters(c Cluster) bool { return len(c.Voters) > 1 }
-func withSpares(c Cluster) bool    { return len(c.Spares) > 0 }
+func severalVoters(c Cluster) bool  { return len(c.Voters) > 1 }
+func withCandidates(c Cluster) bool { return len(c.Nonvoters)+len(c.Spares) > 0 }
+func withSpares(c Cluster) bool     { return len(c.Spares) > 0 }
 
 // membershipTimeout is the time limit of one change.
 const membershipTimeout = 10 * time.Second
@@ -86,6 +128,13 @@ func (in *Injection) change(steps ...func(ctx context.Context) error) {
 			}
 		}
 	})
+}
+
+// request returns a function that makes one attempt at a request that changes no vote.
+func (in *Injection) request(ask func(ctx context.Context, node string) error) func(node string) {
+	return func(node string) {
+		in.spawnSerial(func(ctx context.Context) { _ = ask(ctx, node) }) // other faults may prevent it
+	}
 }
 
 // retry retries a step until it succeeds or the time limit passes. While there is no leader, it
@@ -104,12 +153,16 @@ func (in *Injection) retry(ctx context.Context, step func(ctx context.Context) e
 }
 
 func (in *Injection) adding(node string) func(context.Context) error {
+	return in.joining(node, in.target.AddNonvoter)
+}
+
+func (in *Injection) joining(node string, add func(ctx context.Context, node string) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if in.ongoing.Gone(node) {
 			return errNoVictim // its data was lost after the decision
 		}
 		defer in.ongoing.born(node)
-		return in.target.AddNonvoter(ctx, node)
+		return add(ctx, node)
 	}
 }
 
@@ -204,14 +257,19 @@ func addNonvoter(in *Injection, _ values) error {
 	return nil
 }
 
-func promote(in *Injection, _ values) error {
+// candidate selects a non-voter, or else a spare.
+func (in *Injection) candidate() (string, error) {
 	without := in.where(func(n NodeState) bool { return n.Member && !n.Voter && !in.ongoing.Gone(n.Name) })
 	if len(without) == 0 {
 		if spare := in.ongoing.spare(); spare != "" {
 			without = append(without, spare)
 		}
 	}
-	one, err := in.aim(aimAny, without)
+	return in.aim(aimAny, without)
+}
+
+func promote(in *Injection, _ values) error {
+	one, err := in.candidate()
 	if err != nil {
 		return err
 	}
@@ -242,4 +300,52 @@ func replace(in *Injection, v values) error {
 		return errNoVictim
 	}
 	return nil
+}
+
+func replaceBy(in *Injection, v values, crash bool) error {
+	old, err := in.aim(v.who, in.voters())
+	if err != nil {
+		return err
+	}
+	successor, err := in.candidate()
+	if err != nil {
+		return err
+	}
+	in.detail("%s takes the place of %s", successor, old)
+	if crash {
+		in.crash(old, UnsyncedKept, false)
+	}
+	in.change(in.joining(successor, func(ctx context.Context, node string) error {
+		in.ongoing.leave(old)
+		return in.target.ReplaceBy(ctx, old, node)
+	}))
+	in.healing = append(in.healing, func() { in.change(in.adding(old)) })
+	return nil
+}
+
+func demote(in *Injection, v values) error {
+	one, err := in.aim(v.who, in.sound())
+	if err != nil {
+		return err
+	}
+	in.change(func(ctx context.Context) error {
+		if !in.ongoing.spareable(one, false /* losing */) {
+			return errNoVictim
+		}
+		in.ongoing.leave(one)
+		return in.target.Demote(ctx, one)
+	})
+	in.healing = append(in.healing, func() { in.change(in.joining(one, in.target.AddVoter)) })
+	return nil
+}
+
+func setAddress(in *Injection, v values) error {
+	return in.one(v.who, in.members(), func(one string) {
+		in.request(in.target.SetAddress)(one)
+		in.after(in.lasts*9/10, func() {
+			for _, other := range except(in.members(), one) {
+				in.reset(one, other)
+			}
+		})
+	})
 }

@@ -234,7 +234,7 @@ func (o *Ongoing) spare() string {
 // founds reports whether a node is in the first configuration.
 func (o *Ongoing) founds(node string) bool { return slices.Contains(o.cluster.Voters, node) }
 
-// leave records that a node is about to be removed. The cluster then forgets its process.
+// leave records that a node is about to be removed or demoted. The cluster may then forget its process.
 func (o *Ongoing) leave(node string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

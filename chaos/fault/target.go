@@ -211,6 +211,16 @@ type Membership interface {
 	// AddNonvoter adds a node without a vote. It starts a spare that has never run first; one that
 	// has crashed stays down.
 	AddNonvoter(ctx context.Context, node string) error
+	// AddVoter is like AddNonvoter, but the cluster gives the node a vote when it has caught up.
+	AddVoter(ctx context.Context, node string) error
+	// ReplaceBy is like AddVoter, but the cluster then also removes old. That may happen at any later time.
+	ReplaceBy(ctx context.Context, old, node string) error
+	// SetAddress gives a member a new address. The old one still leads to it.
+	SetAddress(ctx context.Context, node string) error
+	// Demote makes a member a non-voter.
+	Demote(ctx context.Context, node string) error
+	// HandOver is like Transfer, but with the request of an operator.
+	HandOver(ctx context.Context, to string) error
 	// Promote makes a member a voter.
 	Promote(ctx context.Context, node string) error
 	// Remove removes a member. Its process keeps running.
@@ -295,7 +305,7 @@ const (
 	CanSkewClients
 	// CanJump: JumpWall.
 	CanJump
-	// CanChangeMembers: AddNonvoter, Promote and Remove.
+	// CanChangeMembers: all of Membership except Transfer and Snapshot.
 	CanChangeMembers
 	// CanTransfer: Transfer.
 	CanTransfer

@@ -263,6 +263,38 @@ func (f *fake) Promote(ctx context.Context, node string) error {
 	return f.do(false, "promote %s", node)
 }
 
+func (f *fake) AddVoter(ctx context.Context, node string) error {
+	if err := f.AddNonvoter(ctx, node); err != nil {
+		return err
+	}
+	return f.Promote(ctx, node)
+}
+
+func (f *fake) ReplaceBy(ctx context.Context, old, node string) error {
+	if err := f.AddVoter(ctx, node); err != nil {
+		return err
+	}
+	return f.Remove(ctx, old)
+}
+
+func (f *fake) HandOver(ctx context.Context, to string) error { return f.Transfer(ctx, to) }
+
+func (f *fake) SetAddress(_ context.Context, node string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.changes++
+	return f.do(false, "move %s", node)
+}
+
+func (f *fake) Demote(ctx context.Context, node string) error {
+	f.dawdle(ctx)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.changes++
+	f.nodes[node].Voter = false
+	return f.do(f.voters() == 0, "demote %s", node)
+}
+
 func (f *fake) Remove(ctx context.Context, node string) error {
 	f.dawdle(ctx)
 	f.mu.Lock()

@@ -12,17 +12,22 @@ import (
 // unsupported has the methods of fault.Target that real processes lack. Can says why.
 type unsupported struct{}
 
-func (unsupported) AddNonvoter(context.Context, string) error      { return fault.ErrUnsupported }
-func (unsupported) Annex(context.Context, string, string) error    { return fault.ErrUnsupported }
-func (unsupported) Govern(context.Context, fault.AccessList) error { return fault.ErrUnsupported }
-func (unsupported) JumpWall(string, time.Duration) error           { return fault.ErrUnsupported }
-func (unsupported) Preempt(string, fault.Preemption) error         { return fault.ErrUnsupported }
-func (unsupported) Promote(context.Context, string) error          { return fault.ErrUnsupported }
-func (unsupported) Remove(context.Context, string) error           { return fault.ErrUnsupported }
-func (unsupported) Restore(fault.Restoration) error                { return fault.ErrUnsupported }
-func (unsupported) Rot(string) error                               { return fault.ErrUnsupported }
-func (unsupported) SetDisk(string, fault.DiskQuality) error        { return fault.ErrUnsupported }
-func (unsupported) SetRate(string, fault.Rate) error               { return fault.ErrUnsupported }
-func (unsupported) Backup(context.Context) error                   { return fault.ErrUnsupported }
-func (unsupported) Snapshot(context.Context, string) error         { return fault.ErrUnsupported }
-func (unsupported) Transfer(context.Context, string) error         { return fault.ErrUnsupported }
+func (unsupported) AddNonvoter(context.Context, string) error       { return fault.ErrUnsupported }
+func (unsupported) Annex(context.Context, string, string) error     { return fault.ErrUnsupported }
+func (unsupported) Govern(context.Context, fault.AccessList) error  { return fault.ErrUnsupported }
+func (unsupported) JumpWall(string, time.Duration) error            { return fault.ErrUnsupported }
+func (unsupported) Preempt(string, fault.Preemption) error          { return fault.ErrUnsupported }
+func (unsupported) AddVoter(context.Context, string) error          { return fault.ErrUnsupported }
+func (unsupported) Demote(context.Context, string) error            { return fault.ErrUnsupported }
+func (unsupported) HandOver(context.Context, string) error          { return fault.ErrUnsupported }
+func (unsupported) ReplaceBy(context.Context, string, string) error { return fault.ErrUnsupported }
+func (unsupported) SetAddress(context.Context, string) error        { return fault.ErrUnsupported }
+func (unsupported) Promote(context.Context, string) error           { return fault.ErrUnsupported }
+func (unsupported) Remove(context.Context, string) error            { return fault.ErrUnsupported }
+func (unsupported) Restore(fault.Restoration) error                 { return fault.ErrUnsupported }
+func (unsupported) Rot(string) error                                { return fault.ErrUnsupported }
+func (unsupported) SetDisk(string, fault.DiskQuality) error         { return fault.ErrUnsupported }
+func (unsupported) SetRate(string, fault.Rate) error                { return fault.ErrUnsupported }
+func (unsupported) Backup(context.Context) error                    { return fault.ErrUnsupported }
+func (unsupported) Snapshot(context.Context, string) error          { return fault.ErrUnsupported }
+func (unsupported) Transfer(context.Context, string) error          { return fault.ErrUnsupported }

@@ -132,27 +132,32 @@ func (t target) Tell(client string, o fault.Order) error {
 	return nil
 }
 
-func (target) Pause(string, fault.Pausing) error              { return fault.ErrUnsupported }
-func (target) Resume(string) error                            { return fault.ErrUnsupported }
-func (target) SetDisk(string, fault.DiskQuality) error        { return fault.ErrUnsupported }
-func (target) Rot(string) error                               { return fault.ErrUnsupported }
-func (target) CopyDisk(string) error                          { return fault.ErrUnsupported }
-func (target) Exchange(string, fault.Contents) error          { return fault.ErrUnsupported }
-func (target) Replace(context.Context, string) error          { return fault.ErrUnsupported }
-func (target) Intrude(fault.Intruder) error                   { return fault.ErrUnsupported }
-func (target) Expel(string) error                             { return fault.ErrUnsupported }
-func (target) Annex(context.Context, string, string) error    { return fault.ErrUnsupported }
-func (target) SetRate(string, fault.Rate) error               { return fault.ErrUnsupported }
-func (target) Preempt(string, fault.Preemption) error         { return fault.ErrUnsupported }
-func (target) JumpWall(string, time.Duration) error           { return fault.ErrUnsupported }
-func (target) AddNonvoter(context.Context, string) error      { return fault.ErrUnsupported }
-func (target) Promote(context.Context, string) error          { return fault.ErrUnsupported }
-func (target) Remove(context.Context, string) error           { return fault.ErrUnsupported }
-func (target) Govern(context.Context, fault.AccessList) error { return fault.ErrUnsupported }
-func (target) Transfer(context.Context, string) error         { return fault.ErrUnsupported }
-func (target) Backup(context.Context) error                   { return fault.ErrUnsupported }
-func (target) Snapshot(context.Context, string) error         { return fault.ErrUnsupported }
-func (target) Restore(fault.Restoration) error                { return fault.ErrUnsupported }
+func (target) Pause(string, fault.Pausing) error               { return fault.ErrUnsupported }
+func (target) Resume(string) error                             { return fault.ErrUnsupported }
+func (target) SetDisk(string, fault.DiskQuality) error         { return fault.ErrUnsupported }
+func (target) Rot(string) error                                { return fault.ErrUnsupported }
+func (target) CopyDisk(string) error                           { return fault.ErrUnsupported }
+func (target) Exchange(string, fault.Contents) error           { return fault.ErrUnsupported }
+func (target) Replace(context.Context, string) error           { return fault.ErrUnsupported }
+func (target) Intrude(fault.Intruder) error                    { return fault.ErrUnsupported }
+func (target) Expel(string) error                              { return fault.ErrUnsupported }
+func (target) Annex(context.Context, string, string) error     { return fault.ErrUnsupported }
+func (target) SetRate(string, fault.Rate) error                { return fault.ErrUnsupported }
+func (target) Preempt(string, fault.Preemption) error          { return fault.ErrUnsupported }
+func (target) JumpWall(string, time.Duration) error            { return fault.ErrUnsupported }
+func (target) AddNonvoter(context.Context, string) error       { return fault.ErrUnsupported }
+func (target) AddVoter(context.Context, string) error          { return fault.ErrUnsupported }
+func (target) Demote(context.Context, string) error            { return fault.ErrUnsupported }
+func (target) HandOver(context.Context, string) error          { return fault.ErrUnsupported }
+func (target) ReplaceBy(context.Context, string, string) error { return fault.ErrUnsupported }
+func (target) SetAddress(context.Context, string) error        { return fault.ErrUnsupported }
+func (target) Promote(context.Context, string) error           { return fault.ErrUnsupported }
+func (target) Remove(context.Context, string) error            { return fault.ErrUnsupported }
+func (target) Govern(context.Context, fault.AccessList) error  { return fault.ErrUnsupported }
+func (target) Transfer(context.Context, string) error          { return fault.ErrUnsupported }
+func (target) Backup(context.Context) error                    { return fault.ErrUnsupported }
+func (target) Snapshot(context.Context, string) error          { return fault.ErrUnsupported }
+func (target) Restore(fault.Restoration) error                 { return fault.ErrUnsupported }
 
 // TestDrawnPlans plays complete drawn plans with their faults on a real cluster, and heals a core
 // whose clients must finish. CHAOS_SEEDS sets the number of runs, CHAOS_FIRST the first seed.

@@ -45,13 +45,15 @@ func (i *Checker) Rotted(node string) {
 func (i *Checker) reopened(name string, disk Medium, snapshots []*raft.SnapshotMeta, entries []*raft.Log) *raftNode {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	n := &raftNode{name: name, cluster: i.raft.cluster(""), log: map[uint64]place{}}
+	n := &raftNode{name: name, cluster: i.raft.cluster(""), log: map[uint64]place{}, installs: map[place]int{}}
 	n.elections.init()
 	n.acquaintances.init(i.now(), len(snapshots)+len(entries) > 0)
 	for _, key := range []string{keyIdentity, keyMemories, keyTerm, keyVote} {
 		i.valueStored(n, key, disk.Value(key))
 	}
 	n.openedIn = n.term
+	n.inherited = maps.Clone(n.memories)
+	n.condemned = n.outdated
 	i.checkSynced(n, disk.UnsyncedLog())
 	if len(snapshots) > 0 {
 		newest := snapshots[0]
@@ -119,7 +121,7 @@ func (i *Checker) valueStored(n *raftNode, key string, sealed []byte) {
 	case keyIdentity:
 		i.identityStored(n, value)
 	case keyMemories:
-		n.memoriesStored(value)
+		i.memoriesStored(n, value)
 	}
 }
 

@@ -105,6 +105,7 @@ func (i *Checker) claimsTerm(n *raftNode, term uint64) *raftTerm {
 	if last := c.committed[c.commit]; last != nil && last.committedIn < term {
 		i.require(committedStays, n.holds(last.place), "%s leads in term %d without the committed %v", n.name, term, last.place)
 	}
+	n.led = true
 	c.terms[term] = &raftTerm{leader: n, elected: n.members(), confirmed: map[string]uint64{}}
 	return c.terms[term]
 }

@@ -3,6 +3,7 @@ package inside
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -17,6 +18,8 @@ var (
 	introductionComesFirst = newRule("IntroductionComesFirst")
 	removedNodesStayOut    = newRule("RemovedNodesStayOut")
 	refusedDisksAreMute    = newRule("RefusedDisksAreMute")
+	oldCopiesStayOut       = newRule("OldCopiesStayOut")
+	memoriesLast           = newRule("MemoriesLast")
 	returningNodesWait     = newRule("ReturningNodesWait")
 	returningNodesAbstain  = newRule("ReturningNodesAbstain")
 )
@@ -28,6 +31,12 @@ const waitForAllVoters = 1950 * time.Millisecond
 type diskRecord struct {
 	Disk, Cluster  string
 	Start, Process uint64
+	Term, Index    uint64
+}
+
+// covers reports whether r has all that an earlier record of the same disk had.
+func (r diskRecord) covers(earlier diskRecord) bool {
+	return r.Disk == earlier.Disk && r.Start >= earlier.Start && r.Term >= earlier.Term && r.Index >= earlier.Index
 }
 
 // acquaintances is what a process has told other nodes about itself, and what it has heard of them.
@@ -36,6 +45,10 @@ type acquaintances struct {
 	identity diskRecord
 	memories map[string]diskRecord
 	recorded map[string]uint64
+	// inherited has the memories that the process found, except those of disks that were replaced since.
+	inherited map[string]diskRecord
+	// outdated means that the disk is marked as an old copy, and condemned that the process found it so.
+	outdated, condemned bool
 	// start is the number of starts that the process has named, or 0. earlierStart is the last one of its predecessors.
 	start, earlierStart uint64
 	// agreed is the index of the last configuration that a process on this disk has applied.
@@ -51,6 +64,8 @@ type acquaintances struct {
 	met          map[uint64]*meeting
 	heardTerms   map[string]uint64
 	heardMembers []*memberList
+	// refusals has the times at which each node has refused this one, since either has last accepted the other.
+	refusals map[string][]time.Duration
 
 	// answered has raftRules.replies at the last reply of each node, and versions the cluster version that it supports.
 	answered map[string]uint64
@@ -59,6 +74,7 @@ type acquaintances struct {
 
 // meeting is the introduction of another node, with what this one knew when it read it.
 type meeting struct {
+	end    StreamEnd
 	intro  *lockstepv1.Introduction
 	memory diskRecord
 	agreed uint64
@@ -69,29 +85,51 @@ func (a *acquaintances) init(now time.Duration, hasData bool) {
 	*a = acquaintances{
 		returning: hasData, opened: now, recorded: map[string]uint64{}, met: map[uint64]*meeting{},
 		heardTerms: map[string]uint64{}, answered: map[string]uint64{}, versions: map[string]uint32{},
+		refusals: map[string][]time.Duration{},
 	}
 }
 
 func (i *Checker) identityStored(n *raftNode, value []byte) {
-	var is diskRecord
+	var is struct {
+		diskRecord
+		Outdated string
+	}
 	if json.Unmarshal(value, &is) != nil {
 		return // the node does not start
 	}
 	was := n.identity
 	i.require(clustersShareNoDisk, (was.Disk == "" || is.Disk == was.Disk) && (was.Cluster == "" || is.Cluster == was.Cluster),
 		"%s changes its identity from %v to %v", n.name, was, is)
-	n.identity = is
+	n.identity = is.diskRecord
+	n.outdated = is.Outdated != ""
 	n.cluster = i.raft.cluster(is.Cluster)
 	if _, joined := n.cluster.disks[is.Disk]; !joined {
 		n.cluster.disks[is.Disk] = 0
 	}
 }
 
-func (n *raftNode) memoriesStored(value []byte) {
+func (i *Checker) memoriesStored(n *raftNode, value []byte) {
+	before := n.memories
 	n.memories = nil
 	_ = json.Unmarshal(value, &n.memories) // otherwise the node does not start
 	for _, m := range n.memories {
 		n.recorded[m.Disk] = max(n.recorded[m.Disk], m.Start)
+	}
+	for _, peer := range slices.Sorted(maps.Keys(before)) {
+		was, is := before[peer], n.memories[peer]
+		if is.Disk != "" && is.Disk != was.Disk {
+			delete(n.inherited, peer)
+			continue
+		}
+		i.require(memoriesLast, is.covers(was), "%s stores %v about %s, after %v", n.name, is, peer, was)
+	}
+}
+
+// tellsMemory checks what a node tells another one about that one's disk.
+func (i *Checker) tellsMemory(n *raftNode, peer string, m *lockstepv1.DiskMemory) {
+	if found, has := n.inherited[peer]; has {
+		says := diskRecord{Disk: m.GetDisk(), Start: m.GetStart(), Term: m.GetTerm(), Index: m.GetIndex()}
+		i.require(memoriesLast, says.covers(found), "%s remembers %v about %s, but found %v on its disk", n.name, says, peer, found)
 	}
 }
 
@@ -107,6 +145,7 @@ func (i *Checker) introducesItself(n *raftNode, intro *lockstepv1.Introduction) 
 	if n.start == 0 {
 		i.checkLogAtStart(n)
 	}
+	i.require(oldCopiesStayOut, !n.condemned, "%s starts on a disk that is marked as an old copy", n.name)
 	n.start = intro.GetStart()
 	says := diskRecord{Disk: intro.GetDisk(), Cluster: cmp.Or(intro.GetClusterId(), n.identity.Cluster), Start: n.start}
 	i.require(identityIsDurable, says == n.identity, "%s introduces itself as %v, but its disk has %v", n.name, says, n.identity)
@@ -116,7 +155,7 @@ func (i *Checker) introducesItself(n *raftNode, intro *lockstepv1.Introduction) 
 
 func (n *raftNode) readsIntroduction(end StreamEnd, intro *lockstepv1.Introduction) {
 	peer := end.PeerIdentity.Node
-	n.met[end.Conn] = &meeting{intro: intro, memory: n.memories[peer], agreed: n.agreed}
+	n.met[end.Conn] = &meeting{end: end, intro: intro, memory: n.memories[peer], agreed: n.agreed}
 	if intro.GetClusterId() != "" && intro.GetClusterId() != n.identity.Cluster || n.takesPart {
 		return
 	}

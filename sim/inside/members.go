@@ -12,6 +12,9 @@ import (
 var (
 	votersKeepTheirDisks        = newRule("VotersKeepTheirDisks")
 	newVotersHaveCaughtUp       = newRule("NewVotersHaveCaughtUp")
+	changesAreRequested         = newRule("ChangesAreRequested")
+	replacementsDoNotWeaken     = newRule("ReplacementsDoNotWeaken")
+	newcomersStay               = newRule("NewcomersStay")
 	somebodyCanLead             = newRule("SomebodyCanLead")
 	allMembersSupportTheVersion = newRule("AllMembersSupportTheVersion")
 	restoreNeedsAMajority       = newRule("RestoreNeedsAMajority")
@@ -22,10 +25,12 @@ func (c *raftCluster) configure(e *raftEntry, members raft.Configuration) {
 	e.members = &memberList{index: e.index, servers: parseMembers(members), previous: e.members}
 	for _, m := range e.members.servers {
 		c.listed[m.memberDisk] = max(c.listed[m.memberDisk], e.index)
+		c.named[m.node] = max(c.named[m.node], e.index)
+		c.addresses[m.address] = max(c.addresses[m.address], e.index)
 	}
 }
 
-// RemovalRequested records that an operator is about to ask for the removal of a node. Earlier requests may still be under way.
+// RemovalRequested records that an operator is about to have a node lose its vote. Earlier requests may still be under way.
 func (i *Checker) RemovalRequested(node string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -36,8 +41,16 @@ func (i *Checker) RemovalRequested(node string) {
 
 // checkChange checks a configuration that a leader has appended.
 func (i *Checker) checkChange(t *raftTerm, next *memberList) {
+	next.replies = i.raft.replies
 	for _, m := range next.servers {
 		was := next.previous.find(m.node)
+		if m.role() != was.role() {
+			i.require(changesAreRequested, i.raft.requested[Change{Node: m.node, Role: m.role()}],
+				"entry %d makes %s %s, for which nobody has asked", next.index, m.node, m.role())
+		}
+		if was.replaces != "" {
+			i.checkReplacement(t.leader, was, next)
+		}
 		if m.voter && m.node != t.leader.name {
 			losesVote := was.voter && m.joining && m.disk == ""
 			i.require(votersKeepTheirDisks, losesVote || m.disk != "" && m.disk == was.disk,
@@ -53,10 +66,36 @@ func (i *Checker) checkChange(t *raftTerm, next *memberList) {
 		}
 	}
 	for _, was := range next.previous.servers {
+		if next.find(was.node).node == "" && !i.raft.requested[Change{Node: was.node, Role: RoleNone}] {
+			succeeds := func(m raftMember) bool { return m.replaces == was.node && t.leader.cluster.disks[m.disk] > 0 }
+			i.require(changesAreRequested, slices.ContainsFunc(next.servers, succeeds),
+				"entry %d removes %s without a request, or a successor that has the log", next.index, was.node)
+		}
 		if was.voter && !next.find(was.node).voter {
 			i.checkLossOfVote(t.leader, was, next)
 		}
 	}
+}
+
+// checkReplacement checks the configuration after one in which a successor was taking the place of another node.
+func (i *Checker) checkReplacement(leader *raftNode, successor raftMember, next *memberList) {
+	is, old := next.find(successor.node), next.find(successor.replaces)
+	if old.node == "" {
+		return
+	}
+	i.require(newcomersStay, next.previous.find(old.node).node != "", "entry %d adds %s, whose place %s is taking",
+		next.index, old.node, successor.node)
+	i.require(changesAreRequested, is.role() != RoleVoter || is.replaces != "",
+		"entry %d forgets that %s takes the place of %s", next.index, is.node, old.node)
+	if successor.voter || !is.voter || !old.voter || old.node == leader.name {
+		return
+	}
+	began := next.previous
+	for began.previous != nil && began.previous.find(is.node).replaces == old.node {
+		began = began.previous
+	}
+	i.require(replacementsDoNotWeaken, leader.answered[old.node] > began.replies,
+		"entry %d gives %s a vote beside %s, which has not answered since entry %d", next.index, is.node, old.node, began.index)
 }
 
 func (i *Checker) checkLossOfVote(leader *raftNode, loser raftMember, next *memberList) {

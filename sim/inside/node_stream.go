@@ -58,6 +58,8 @@ func (s *nodeStream) introduction(intro *lockstepv1.Introduction, own bool) {
 	case intro.GetDisk() == "":
 	case own:
 		s.checker.introducesItself(s.node, intro)
+		s.checker.checkDial(s.node, s.end)
+		s.checker.tellsMemory(s.node, s.end.PeerIdentity.Node, intro.GetMemory())
 	default:
 		s.node.readsIntroduction(s.end, intro)
 	}
@@ -70,6 +72,13 @@ func (s *nodeStream) welcome(payload []byte) {
 	}
 	s.introduction(welcome.GetIntroduction(), !s.end.Opener)
 	onlyAsks := s.hello.GetIntroduction() != nil && s.hello.GetIntroduction().GetDisk() == ""
+	switch peer := s.end.PeerIdentity.Node; {
+	case s.hello.GetIntroduction().GetDisk() == "":
+	case welcome.GetProblem() == nil:
+		delete(s.node.refusals, peer)
+	case s.end.Opener:
+		s.checker.refused(s.node, peer)
+	}
 	if !s.end.Opener && welcome.GetProblem() == nil && !onlyAsks {
 		s.checker.usesConnection(s.node, s.end)
 	}

@@ -12,6 +12,8 @@ var (
 	changeIsCommitted = newRule("ChangeIsCommitted")
 	// A node on a healthy machine stops within its timeout, and without an error.
 	stopIsClean = newRule("StopIsClean")
+	// After a request for a snapshot, the disk has one with all that was applied before.
+	snapshotIsTaken = newRule("SnapshotIsTaken")
 	// A backup can be read, and has the state at its index. It has all that was committed before it began.
 	backupIsWhole = newRule("BackupIsWhole")
 )
@@ -39,6 +41,36 @@ func (i *Checker) BackedUp(file []byte, committed uint64) {
 	}
 }
 
+// SnapshotRequested records that a node is about to be asked for a snapshot. The caller must call succeeded if the node answers that it
+// has taken one, or needs none.
+func (i *Checker) SnapshotRequested(node string) (succeeded func()) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	n := i.raft.nodes[node]
+	if n == nil {
+		return func() {} // the process has just lost its disk
+	}
+	applied := n.state
+	return func() {
+		i.mu.Lock()
+		defer i.mu.Unlock()
+		i.require(snapshotIsTaken, n.snapshot.index >= applied, "%s was asked for a snapshot at %d, and has one at %v", node, applied, n.snapshot)
+	}
+}
+
+// Change is what an operator wants for a node: a role, an address, or the leadership.
+type Change struct {
+	Node    string
+	Role    MemberRole
+	Address string
+	Leads   bool
+}
+
+func (c Change) isIn(members *memberList) bool {
+	m := members.find(c.Node)
+	return (c.Role == "" || c.Role == m.role()) && (c.Address == "" || c.Address == m.address)
+}
+
 // MemberRole is what an operator wants a node to be.
 type MemberRole string
 
@@ -61,9 +93,10 @@ func (m raftMember) role() MemberRole {
 
 // ChangeRequested records that an operator is about to ask for a change of members. If the request succeeds, the caller must call
 // succeeded with the node that has answered it.
-func (i *Checker) ChangeRequested(node string, role MemberRole) (succeeded func(leader string)) {
+func (i *Checker) ChangeRequested(change Change) (succeeded func(leader string)) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
+	i.raft.requested[change] = true
 	before := map[*raftCluster]uint64{}
 	for _, c := range i.raft.clusters {
 		before[c] = c.commit
@@ -75,12 +108,15 @@ func (i *Checker) ChangeRequested(node string, role MemberRole) (succeeded func(
 		if n == nil || before[n.cluster] == 0 {
 			return // the leader has got another disk since
 		}
+		if change.Leads {
+			i.require(changeIsCommitted, leader == change.Node, "%s still leads, and confirms a transfer to %s", leader, change.Node)
+			return
+		}
 		found := false
 		for index := before[n.cluster]; index <= n.cluster.commit && !found; index++ {
 			e := n.cluster.committed[index]
-			found = e != nil && e.members.find(node).role() == role
+			found = e != nil && change.isIn(e.members)
 		}
-		i.require(changeIsCommitted, found, "%s answers that %s is %s, which no committed configuration has said since the request",
-			leader, node, role)
+		i.require(changeIsCommitted, found, "%s confirms %+v, which no committed configuration has had since the request", leader, change)
 	}
 }

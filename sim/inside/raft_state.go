@@ -20,11 +20,14 @@ type raftRules struct {
 	// remove each node.
 	replies  uint64
 	removals map[string]uint64
+	// requested has all changes for which an operator has asked.
+	requested map[Change]bool
 }
 
 func (r *raftRules) init() {
 	r.nodes = map[string]*raftNode{}
 	r.clusters = map[string]*raftCluster{}
+	r.requested = map[Change]bool{}
 	r.rotten = map[string]bool{}
 	r.removals = map[string]uint64{}
 }
@@ -33,7 +36,7 @@ func (r *raftRules) cluster(id string) *raftCluster {
 	if r.clusters[id] == nil {
 		r.clusters[id] = &raftCluster{
 			entries: map[place]*raftEntry{}, committed: map[uint64]*raftEntry{}, terms: map[uint64]*raftTerm{},
-			disks: map[string]uint64{}, listed: map[memberDisk]uint64{},
+			disks: map[string]uint64{}, listed: map[memberDisk]uint64{}, named: map[string]uint64{}, addresses: map[string]uint64{},
 		}
 	}
 	return r.clusters[id]
@@ -57,8 +60,9 @@ type raftCluster struct {
 	terms     map[uint64]*raftTerm
 	// disks maps the ID of each disk that has joined the cluster to the highest index that it has stored.
 	disks map[string]uint64
-	// listed has the highest index of a configuration that admits each disk.
-	listed map[memberDisk]uint64
+	// listed has the highest index of a configuration that admits each disk. named and addresses have that for each node and address.
+	listed           map[memberDisk]uint64
+	named, addresses map[string]uint64
 	// restored is the first configuration of a cluster that began with a snapshot, or nil.
 	restored *memberList
 }
@@ -99,23 +103,25 @@ type memberList struct {
 	servers []raftMember
 	// previous is nil for the first configuration of a cluster.
 	previous *memberList
+	// replies is raftRules.replies when the leader had stored it, or 0.
+	replies uint64
 }
 
 type memberDisk struct{ node, disk string }
 
 type raftMember struct {
 	memberDisk
-	address        string
-	voter, joining bool
+	address, replaces string
+	voter, joining    bool
 }
 
 // parseMembers reads addresses of the form "host:port#disk+=replaced".
 func parseMembers(c raft.Configuration) (servers []raftMember) {
 	for _, s := range c.Servers {
-		_, disk, _ := strings.Cut(string(s.Address), "#")
-		disk, _, _ = strings.Cut(disk, "=")
+		address, disk, _ := strings.Cut(string(s.Address), "#")
+		disk, replaces, _ := strings.Cut(disk, "=")
 		disk, joining := strings.CutSuffix(disk, "+")
-		servers = append(servers, raftMember{memberDisk{string(s.ID), disk}, string(s.Address), s.Suffrage == raft.Voter, joining})
+		servers = append(servers, raftMember{memberDisk{string(s.ID), disk}, address, replaces, s.Suffrage == raft.Voter, joining})
 	}
 	return servers
 }
@@ -167,9 +173,13 @@ type raftNode struct {
 	writing, deleting int
 	// state is the index that the state machine has reached.
 	state uint64
+	// installs counts how often each snapshot has arrived. led is set once the process has been a leader.
+	installs map[place]int
+	led      bool
 
 	elections
 	acquaintances
+	deadlines
 }
 
 // holds reports whether the disk has an entry, in the log or in a snapshot.

@@ -45,6 +45,9 @@ func (n *raftNode) readsRequest(request raftMessage) raftCall {
 	if request.kind == raftTimeoutNow {
 		n.mandates++
 	}
+	if request.kind == raftInstall {
+		n.installs[request.last]++
+	}
 	_, inLog := n.log[request.previous.index]
 	settled := n.deleting == 0 && n.holds(n.end()) // otherwise Raft looks for entries that are gone
 	return raftCall{request, request.term < n.term, n.snapshot.index > 0 && request.previous == n.snapshot && !inLog && settled}

@@ -61,6 +61,7 @@ func (l watchedLog) IsMonotonic() bool {
 func (l watchedLog) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
 func (l watchedLog) StoreLogs(entries []*raft.Log) error {
+	defer l.timeCall()()
 	l.locked(func() {
 		l.checker.checkNoWrite(l.node, "appends to its log")
 		l.node.writing++
@@ -77,6 +78,7 @@ func (l watchedLog) StoreLogs(entries []*raft.Log) error {
 }
 
 func (l watchedLog) DeleteRange(first, last uint64) error {
+	defer l.timeCall()()
 	l.locked(func() {
 		l.checker.deleting(l.node, first, last)
 		l.node.deleting++
@@ -91,6 +93,7 @@ type watchedStable struct {
 }
 
 func (s watchedStable) Set(key, value []byte) error {
+	defer s.timeCall()()
 	if string(key) == keyTerm {
 		s.locked(func() { s.checker.checkNoWrite(s.node, "enters a later term") })
 	}
@@ -109,6 +112,7 @@ type watchedSnapshots struct {
 func (s watchedSnapshots) Create(
 	version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, trans raft.Transport,
 ) (raft.SnapshotSink, error) {
+	defer s.timeCall()()
 	at := place{index, term}
 	s.locked(func() { s.checker.checkSnapshot(s.node, at, members) })
 	sink, err := s.SnapshotStore.Create(version, index, term, members, membersIndex, trans)
@@ -125,6 +129,7 @@ type watchedSink struct {
 }
 
 func (s watchedSink) Close() error {
+	defer s.timeCall()()
 	if err := s.SnapshotSink.Close(); err != nil {
 		return err
 	}

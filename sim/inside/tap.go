@@ -17,6 +17,9 @@ type StreamEnd struct {
 	Purpose       transport.Purpose
 	// Opener is set at the end that has opened the stream.
 	Opener bool
+	// Dialed is the address that this end has dialed, or "". Closed is closed when the connection ends.
+	Dialed string
+	Closed <-chan struct{}
 }
 
 // A streamMonitor sees the messages at one end of a stream. Its methods are called with mu held, and must not keep the payload.

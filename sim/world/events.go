@@ -1,6 +1,8 @@
 package world
 
 import (
+	"strings"
+
 	"github.com/hashicorp/raft"
 
 	"lockstep/chaos/fault"
@@ -93,6 +95,7 @@ func (l *eventLog) eventOf(e *raft.Log) fault.Event {
 		return 0
 	}
 	l.node.world.deps.Record.Record(membersAt(e, process.Members()))
+	l.node.world.recordReplacements(e, process.Members())
 	if e.Type == raft.LogNoop {
 		return fault.EventElected
 	}
@@ -130,4 +133,28 @@ func membersAt(e *raft.Log, before []raftwire.Server) history.Members {
 		add(string(s.ID), s.Suffrage == raft.Voter)
 	}
 	return members
+}
+
+// recordReplacements records the nodes whose successors have a vote once a leader has stored an entry. They give up the leadership.
+func (w *World) recordReplacements(e *raft.Log, before []raftwire.Server) {
+	replaced := map[string]bool{}
+	if e.Type == raft.LogConfiguration {
+		for _, s := range raft.DecodeConfiguration(e.Data).Servers {
+			_, old, _ := strings.Cut(string(s.Address), "=")
+			replaced[old] = s.Suffrage == raft.Voter
+		}
+	} else {
+		for _, s := range before {
+			replaced[s.Replaces] = s.Voter
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	deposed := e.Term < w.latestTerm()
+	for _, n := range w.nodes {
+		if is := replaced[n.name] || n.replaced && deposed; is != n.replaced {
+			n.replaced = is
+			w.deps.Record.Record(history.Impairment{Name: n.name, What: "replacement", Over: !is})
+		}
+	}
 }

@@ -62,7 +62,7 @@ func (n *node) insert(c disk.Contents, holds history.DiskHolds) {
 		n.world.suspect(splitbrain.CopiedDisk, n.id)
 	}
 	n.traces = ""
-	n.hardships.OldCopy = holds == history.HoldsOldCopy
+	n.oldCopy = holds == history.HoldsOldCopy
 	n.foreign, n.audited = holds != history.HoldsOwn, auditFile{}
 	n.world.deps.Inside.Exchanged(n.name)
 	n.world.deps.Record.Record(history.Disk{Name: n.name, Holds: holds})
@@ -80,7 +80,7 @@ func (w *World) Replace(ctx context.Context, name string) error {
 		w.deps.Record.Record(history.Disk{Name: name, Holds: history.HoldsOwn})
 	}
 	w.mu.Unlock()
-	_, err = w.change(ctx, name, inside.RoleVoter, func(ctx context.Context, a *admin.Client) ([]admin.MemberInfo, error) {
+	_, err = w.change(ctx, inside.Change{Node: name, Role: inside.RoleVoter}, func(a *admin.Client) ([]admin.MemberInfo, error) {
 		if members, err := a.ReplaceMember(ctx, name); err != nil {
 			return members, err
 		}

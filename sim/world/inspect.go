@@ -33,7 +33,7 @@ func (w *World) standstill(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// inspect checks the transports of all running processes until ctx ends.
+// inspect checks the transports and deadlines of all running processes until ctx ends.
 func (w *World) inspect(ctx context.Context) {
 	names := slices.Sorted(maps.Keys(w.net.hosts))
 	for w.standstill(ctx, inspectInterval) == nil {
@@ -43,8 +43,20 @@ func (w *World) inspect(ctx context.Context) {
 				h.monitor.Inspect()
 			}
 		}
+		for _, n := range w.nodes {
+			h := w.net.hosts[n.name]
+			if n.process != nil && !h.paused && !n.preempted && w.Now() >= max(n.lateTimersUntil, h.disturbed+inspectInterval) {
+				w.deps.Inside.Ran(n.name, inspectInterval, w.plan.Settings.WriteDeadline, n.hardships(0))
+			}
+		}
 		w.mu.Unlock()
 	}
+}
+
+// hardships returns what faults have done to the node's process. Delays count until a while after their end. The caller holds world.mu.
+func (n *node) hardships(while time.Duration) inside.Hardships {
+	lately := n.delayedUntil > 0 && n.world.Now() <= n.delayedUntil+while
+	return inside.Hardships{FailingDisk: n.hadFailingDisk, OldCopy: n.oldCopy, Delayed: n.badDisk || n.preempted || n.gate.Paused() || lately}
 }
 
 func (h *host) surroundings() inside.Surroundings {

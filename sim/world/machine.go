@@ -7,7 +7,6 @@ import (
 	"lockstep/linearizability/history"
 	"lockstep/sim/clock"
 	"lockstep/sim/gate"
-	"lockstep/sim/inside"
 )
 
 // machine is the part of a simulated machine that outlives its processes: a name, which is also its
@@ -26,8 +25,6 @@ type machine struct {
 	delayedUntil time.Duration
 	// incarnation counts the processes started so far.
 	incarnation uint64
-	// hardships says for which reasons a node may halt.
-	hardships inside.Hardships
 }
 
 func (w *World) newMachine(name string) machine {
@@ -41,7 +38,6 @@ func (m *machine) pause(how fault.Pausing) {
 		return
 	}
 	m.gate.Pause()
-	m.hardships.Delayed = true
 	m.world.net.hosts[m.name].setPaused(true)
 	m.world.net.tcp.Pause(m.name)
 	m.world.net.udp.Pause(m.name)

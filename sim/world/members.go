@@ -1,14 +1,18 @@
 package world
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 
 	"lockstep/chaos/fault"
 	"lockstep/client/admin"
 	"lockstep/engine"
 	"lockstep/linearizability/history"
 	"lockstep/nodes"
+	"lockstep/nodes/group/raftwire"
 	"lockstep/sim/inside"
 )
 
@@ -17,6 +21,30 @@ var errNoLeader = errors.New("world: no leader")
 
 // AddNonvoter implements fault.Membership.
 func (w *World) AddNonvoter(ctx context.Context, name string) error {
+	return w.add(ctx, name, inside.RoleReplica, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
+		return a.AddReplica(ctx, name, address)
+	})
+}
+
+// AddVoter implements fault.Membership.
+func (w *World) AddVoter(ctx context.Context, name string) error {
+	return w.add(ctx, name, inside.RoleVoter, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
+		return a.AddMember(ctx, name, address)
+	})
+}
+
+// ReplaceBy implements fault.Membership.
+func (w *World) ReplaceBy(ctx context.Context, old, name string) error {
+	w.deps.Inside.RemovalRequested(old)
+	return w.add(ctx, name, inside.RoleVoter, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
+		return a.ReplaceMemberBy(ctx, old, name, address)
+	})
+}
+
+// add starts a node, and asks the cluster to give it a role.
+func (w *World) add(
+	ctx context.Context, name string, role inside.MemberRole, ask func(a *admin.Client, address string) ([]admin.MemberInfo, error),
+) error {
 	n, err := w.node(name)
 	if err != nil {
 		return err
@@ -29,16 +57,17 @@ func (w *World) AddNonvoter(ctx context.Context, name string) error {
 	if n.gate == nil {
 		n.start()
 	}
+	address := cmp.Or(w.listedAt[name], w.address(name))
 	w.mu.Unlock()
-	_, err = w.change(ctx, name, inside.RoleReplica, func(ctx context.Context, a *admin.Client) ([]admin.MemberInfo, error) {
-		return a.AddReplica(ctx, name, w.address(name))
+	_, err = w.change(ctx, inside.Change{Node: name, Role: role}, func(a *admin.Client) ([]admin.MemberInfo, error) {
+		return ask(a, address)
 	})
 	return err
 }
 
 // Promote implements fault.Membership. It returns an error until the member has its vote.
 func (w *World) Promote(ctx context.Context, name string) error {
-	members, err := w.change(ctx, name, inside.RoleVoter, func(ctx context.Context, a *admin.Client) ([]admin.MemberInfo, error) {
+	members, err := w.change(ctx, inside.Change{Node: name, Role: inside.RoleVoter}, func(a *admin.Client) ([]admin.MemberInfo, error) {
 		return a.PromoteMember(ctx, name)
 	})
 	if err != nil {
@@ -49,15 +78,67 @@ func (w *World) Promote(ctx context.Context, name string) error {
 
 // Remove implements fault.Membership.
 func (w *World) Remove(ctx context.Context, name string) error {
+	return w.withdraw(ctx, name, inside.RoleNone, func(a *admin.Client) ([]admin.MemberInfo, error) { return a.RemoveMember(ctx, name) })
+}
+
+// Demote implements fault.Membership.
+func (w *World) Demote(ctx context.Context, name string) error {
+	return w.withdraw(ctx, name, inside.RoleReplica, func(a *admin.Client) ([]admin.MemberInfo, error) { return a.DemoteMember(ctx, name) })
+}
+
+// withdraw asks the cluster to give a node a role without a vote.
+func (w *World) withdraw(ctx context.Context, name string, role inside.MemberRole, ask memberRequest) error {
 	w.deps.Inside.RemovalRequested(name)
 	w.nemesis.Happened(fault.EventRemoval, "")
 	// The request may come long after its fault, and end a leadership.
 	w.deps.Record.Record(history.Impairment{Name: name, What: "removal"})
 	defer w.deps.Record.Record(history.Impairment{Name: name, What: "removal", Over: true})
-	_, err := w.change(ctx, name, inside.RoleNone, func(ctx context.Context, a *admin.Client) ([]admin.MemberInfo, error) {
-		return a.RemoveMember(ctx, name)
+	_, err := w.change(ctx, inside.Change{Node: name, Role: role}, ask)
+	return err
+}
+
+// aliasMark ends a prefix that makes another name for the host of an address.
+const aliasMark = ".alias."
+
+// SetAddress implements fault.Membership.
+func (w *World) SetAddress(ctx context.Context, name string) error {
+	address := fmt.Sprint(w.serials.Add(1), aliasMark, w.address(name))
+	_, err := w.change(ctx, inside.Change{Node: name, Address: address}, func(a *admin.Client) ([]admin.MemberInfo, error) {
+		return a.SetMemberAddress(ctx, name, address)
 	})
 	return err
+}
+
+// HandOver implements fault.Membership.
+func (w *World) HandOver(ctx context.Context, to string) error {
+	_, err := w.change(ctx, inside.Change{Node: to, Leads: true}, func(a *admin.Client) ([]admin.MemberInfo, error) {
+		for _, n := range w.nodes { // the request follows the leadership
+			w.deps.Record.Record(history.Impairment{Name: n.name, What: "requested transfer"})
+			defer w.deps.Record.Record(history.Impairment{Name: n.name, What: "requested transfer", Over: true})
+		}
+		return a.TransferLeadership(ctx, to)
+	})
+	return err
+}
+
+// unfinishedChanges returns the healed nodes that still wait for their vote, or for the removal of the voter that they replace.
+func (w *World) unfinishedChanges(healed []string) (names []string) {
+	leader, err := w.node(w.Leader())
+	if err != nil || !slices.Contains(healed, leader.name) {
+		return nil
+	}
+	process := leader.current()
+	if process == nil {
+		return nil
+	}
+	members := process.Members()
+	degraded := slices.ContainsFunc(members, func(m raftwire.Server) bool { return m.Voter && !slices.Contains(healed, m.Node) })
+	for _, m := range members {
+		if slices.Contains(healed, m.Node) && (m.Joining || m.Replaces != "" && !degraded) {
+			names = append(names, m.Node)
+		}
+	}
+	return names
 }
 
 // Transfer implements fault.Membership. It asks the leader itself, without a connection, because faults time
@@ -79,7 +160,14 @@ func (w *World) Transfer(ctx context.Context, to string) error {
 
 // Snapshot tells a node to take a snapshot.
 func (w *World) Snapshot(ctx context.Context, name string) error {
-	return w.ask(ctx, name, func(ctx context.Context, n *nodes.Node) error { return n.Snapshot(ctx) })
+	return w.ask(ctx, name, func(ctx context.Context, n *nodes.Node) error {
+		succeeded := w.deps.Inside.SnapshotRequested(name)
+		err := n.Snapshot(ctx)
+		if err == nil || errors.Is(err, raftwire.ErrNothingNew) {
+			succeeded()
+		}
+		return err
+	})
 }
 
 // ask runs f on a goroutine that may end with the node's process. If no answer arrives, ask

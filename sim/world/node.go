@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"runtime"
 	"sync/atomic"
+	"time"
 
 	"github.com/jonboulle/clockwork"
 
@@ -50,7 +51,12 @@ type node struct {
 	audited       auditFile
 	old, upgraded bool
 	// Guarded by world.mu. These say which faults the machine has.
-	badDisk, preempted bool
+	badDisk, failingDisk, oldCopy, preempted bool
+	// Guarded by world.mu. hadFailingDisk covers the life of the current process. lateTimersUntil is delayedUntil for preemptions alone.
+	hadFailingDisk  bool
+	lateTimersUntil time.Duration
+	// replaced means that a voter is taking the node's place. Guarded by world.mu.
+	replaced bool
 
 	// Guarded by world.mu. These fields describe the current process and are nil without one.
 	process  *nodes.Node
@@ -83,6 +89,7 @@ func (w *World) newNode(name string, number uint64) (*node, error) {
 func (n *node) start() {
 	g := gate.New()
 	n.gate, n.stopping = g, nil
+	n.hadFailingDisk = n.failingDisk
 	n.applied = 0
 	n.takesPart = false
 	n.left = history.Left{}
@@ -191,7 +198,7 @@ func (n *node) exit(g *gate.Gate, fate history.ProcessFate, reason string) {
 	if n.gate == g {
 		n.world.recordProcess(n.name, fate, reason)
 		if fate == history.ProcessHalted && !n.intruder {
-			n.world.deps.Inside.Halted(n.name, reason, n.hardships)
+			n.world.deps.Inside.Halted(n.name, reason, n.hardships(n.world.plan.Settings.WriteDeadline))
 		}
 		n.end(disk.CrashKeeps)
 	}

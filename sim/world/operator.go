@@ -77,17 +77,17 @@ const operators = 1 << 16
 // errNoVote means that a member has not caught up yet.
 var errNoVote = errors.New("world: the member has no vote yet")
 
-// change connects the operator and asks the cluster to give a node a role. The cluster may refuse it.
-func (w *World) change(
-	ctx context.Context, node string, role inside.MemberRole, ask func(context.Context, *admin.Client) ([]admin.MemberInfo, error),
-) ([]admin.MemberInfo, error) {
+type memberRequest func(*admin.Client) ([]admin.MemberInfo, error)
+
+// change connects the operator and asks the cluster for a change. The cluster may refuse it.
+func (w *World) change(ctx context.Context, change inside.Change, ask memberRequest) ([]admin.MemberInfo, error) {
 	c, leave, err := w.operate(ctx, false)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	succeeded := w.deps.Inside.ChangeRequested(node, role)
-	members, err := ask(ctx, admin.New(c))
+	succeeded := w.deps.Inside.ChangeRequested(change)
+	members, err := ask(admin.New(c))
 	for _, m := range members {
 		if err == nil && m.Leader {
 			succeeded(m.Node)

@@ -113,7 +113,7 @@ func (w *World) Preempt(node string, p fault.Preemption) error {
 		n.lag.Store(int64(p.Apply))
 		n.useUp(p.Shares)
 		w.mu.Lock()
-		n.hardships.Delayed = n.hardships.Delayed || p.Max > 0
+		n.lateTimersUntil = n.delayedUntil
 		w.mu.Unlock()
 	}
 	return err
@@ -145,8 +145,8 @@ func (w *World) SetDisk(name string, q fault.DiskQuality) error {
 		return err
 	}
 	w.mu.Lock()
-	n.hardships.Delayed = n.hardships.Delayed || q.SyncDelay > 0 || q.Stall
-	n.hardships.FailingDisk = n.hardships.FailingDisk || q.FailSyncs || q.Full
+	n.failingDisk = q.FailSyncs || q.Full
+	n.hadFailingDisk = n.hadFailingDisk || n.failingDisk
 	w.mu.Unlock()
 	n.impair("bad disk", &n.badDisk, q != fault.DiskQuality{})
 	n.disk.Restore()

@@ -101,6 +101,9 @@ func (w *World) awaitQuiet(ctx context.Context, o *nemesis.Outcome) error {
 		unfinished, running := o.Core.Unfinished(w.Clients())
 		o.Unfinished = unfinished
 		o.Behind = o.Core.Behind(w.Nodes(), w.lastEntry(), w.Leader(), w.apart)
+		if len(o.Behind) == 0 {
+			o.Behind = w.unfinishedChanges(o.Core.Nodes)
+		}
 		o.Left = w.leftovers(running)
 		if o.Quiet() || w.Now() >= deadline {
 			return nil

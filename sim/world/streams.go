@@ -40,16 +40,23 @@ func (m *faultyNetwork) Listen(address string) (transport.Listener, error) {
 }
 
 func (m *faultyNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
-	return m.conn(m.Network.Dial(ctx, address))
-}
-
-func (m *faultyNetwork) conn(c transport.Conn, err error) (transport.Conn, error) {
+	resolved := address
+	if _, target, isAlias := strings.Cut(address, aliasMark); isAlias {
+		resolved = target
+	}
+	c, err := m.Network.Dial(ctx, resolved)
 	if err != nil {
 		return nil, err
 	}
+	return m.conn(c, address), nil
+}
+
+func (m *faultyNetwork) conn(c transport.Conn, dialed string) transport.Conn {
 	peer, _, _ := strings.Cut(c.Peer().Address, ":")
 	end := inside.StreamEnd{Host: m.host, Peer: m.net.names[peer], PeerIdentity: c.Peer(), Process: m.process, Conn: m.world.serials.Add(1)}
-	return &faultyConn{c, m.net, m.net.worse[direction{end.Host, end.Peer}], m.world.deps.Inside, end}, nil
+	end.Dialed = dialed
+	end.Closed = c.Context().Done()
+	return &faultyConn{c, m.net, m.net.worse[direction{end.Host, end.Peer}], m.world.deps.Inside, end}
 }
 
 type faultyListener struct {
@@ -58,7 +65,11 @@ type faultyListener struct {
 }
 
 func (l faultyListener) Accept(ctx context.Context) (transport.Conn, error) {
-	return l.of.conn(l.Listener.Accept(ctx))
+	c, err := l.Listener.Accept(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return l.of.conn(c, "" /* dialed */), nil
 }
 
 type faultyConn struct {

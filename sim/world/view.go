@@ -94,7 +94,9 @@ func (w *World) suspect(kind splitbrain.Kind, node string) {
 // vote.
 func (w *World) configure(servers []raftwire.Server) {
 	w.configuration = make(map[string]bool, len(servers))
+	w.listedAt = make(map[string]string, len(servers))
 	for _, s := range servers {
+		w.listedAt[s.Node] = s.Address
 		w.configuration[s.Node] = s.Voter && !s.Joining
 	}
 }

@@ -82,6 +82,8 @@ type World struct {
 	saved  time.Time
 	// newest is the latest term for which a leader's configuration was seen.
 	newest uint64
+	// listedAt has the address of each member of configuration.
+	listedAt map[string]string
 	// entries is the highest recorded log index, and clusterVersion the version at that index.
 	entries        uint64
 	clusterVersion engine.ClusterVersion
