@@ -44,7 +44,8 @@ func askSession[In any](ctx context.Context, s *httpSession, method string, requ
 	switch {
 	case err == nil:
 		return answer, nil
-	case sending.Attempt > 1 && frameIn(err).GetRefusal() == nil: // that says nothing about the earlier attempts
+	case sending.Attempt > 1 && (frameIn(err).GetRefusal() == nil || reasonOf(err) == "not_yours"):
+		// That says nothing about the earlier attempts. A restore may have ended the secret since.
 		return nil, &client.Error{Err: client.ErrOutcomeUnknown, Detail: err.Error()}
 	}
 	return nil, clientError(err)
