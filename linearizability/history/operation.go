@@ -60,7 +60,7 @@ type Call struct {
 	// TTL and Grace are the settings of a new session.
 	TTL   time.Duration `json:"ttl_ns,omitzero"`
 	Grace time.Duration `json:"grace_ns,omitzero"`
-	// SecretHash names a lease, as in Command. HTTP means that the call goes to the HTTP API.
+	// SecretHash names a lease, as in Command. It is empty if a node generates the secret. HTTP means that the call goes to the HTTP API.
 	SecretHash string `json:"secret_hash,omitzero"`
 	HTTP       bool   `json:"http,omitzero"`
 	// Program has the commands for a Redis port.
@@ -85,6 +85,9 @@ type Return struct {
 	Floor       uint64 `json:"floor,omitzero,string"`
 	// And has the same results for the further locks, in the order of Call.And.
 	And List[Told] `json:"and,omitzero"`
+	// Waited and ValidFor are the times with which the HTTP API has granted or extended a lease.
+	Waited   time.Duration `json:"waited_ns,omitzero"`
+	ValidFor time.Duration `json:"valid_for_ns,omitzero"`
 	// Value is the value that was read, or the version that was written.
 	Value Value `json:"value,omitzero"`
 	// View is the result of a listing.

@@ -1,6 +1,7 @@
 package oracle_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -59,6 +60,46 @@ func TestOraclesKnowLeases(t *testing.T) {
 		oracle.Witness, oracle.Validity, oracle.Held, oracle.Fence, oracle.Time, oracle.Rights, oracle.Porcupine{}.Oracle(),
 	} {
 		r.keeps(o)
+	}
+}
+
+func TestWitnessJudgesTheTimesOfHTTPAnswers(t *testing.T) {
+	told := func(waited, validFor time.Duration) *run {
+		r := leasing(t)
+		spoil(r, 0, func(e *history.Return) bool {
+			e.Waited, e.ValidFor = waited*time.Millisecond, validFor*time.Millisecond
+			return e.Token == 1
+		})
+		return r
+	}
+	told(0, 980).keeps(oracle.Witness)
+	told(0, 979).breaks(oracle.Witness, "the times in the log")
+	told(1, 981).breaks(oracle.Witness, "the times in the log")
+}
+
+func TestWitnessFollowsGeneratedSecrets(t *testing.T) {
+	// Each letter is a command of the gateway: an acquire with that secret, or, as a capital, its release.
+	gateway := func(commands string) *run {
+		r := leasing(t)
+		p := r.join("c3")
+		op := p.call(history.Call{Operation: history.OpAcquireLease, Path: "/y", Mode: history.Exclusive, HTTP: true})
+		acquire := history.Command{Kind: history.CommandAcquireLease, Path: "/y", Mode: history.Exclusive, Label: fmt.Sprint(op)}
+		p.ask(acquire)
+		for _, letter := range commands {
+			c := acquire
+			if letter < 'a' {
+				c = history.Command{Kind: history.CommandReleaseLease}
+			}
+			c.SecretHash, c.Principal = strings.Repeat(strings.ToLower(string(letter)), 64), p.name
+			p.commit(c)
+		}
+		return r
+	}
+	for _, commands := range []string{"ddD", "D", "Dd"} {
+		gateway(commands).keeps(oracle.Witness)
+	}
+	for _, commands := range []string{"de", "dE", "DE"} {
+		gateway(commands).breaks(oracle.Witness, "no client has sent")
 	}
 }
 

@@ -2,6 +2,7 @@ package oracle
 
 import (
 	"slices"
+	"strings"
 
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/model"
@@ -41,6 +42,8 @@ func checkWitness(log *history.Log) Judgement {
 			w.entry(l, e)
 		case history.Epoch:
 			w.epoch(l, e)
+		case history.Fault:
+			w.crowded = w.crowded || strings.HasSuffix(e.Name, "full-shares")
 		case history.Call:
 			w.call(l, e)
 		case history.Return:
@@ -102,6 +105,11 @@ type witness struct {
 	changing map[ownerName][]*operation
 	keys     keyWitness
 	programs programWitness
+	secrets  secretWitness
+	// crowded means that a fault has begun that uses up the connections of nodes.
+	crowded bool
+	// rate is the permitted error of clocks.
+	rate float64
 	// slowest is the rate of the slowest clock.
 	slowest float64
 }
@@ -179,6 +187,8 @@ func newWitness(log *history.Log) *witness {
 		changing: map[ownerName][]*operation{}, grants: map[uint64]*grantHistory{}, lastPage: map[string]uint64{},
 		keys:     keyWitness{all: map[uint64]*keyOperation{}, values: map[uint64]string{}},
 		programs: programWitness{all: map[uint64]*program{}, open: map[string]*program{}},
+		secrets:  secretWitness{unknown: map[string]*asked{}, released: map[string]bool{}},
+		rate:     log.Header().RatePercent / 100,
 	}
 	w.collectReads(log)
 	return w

@@ -66,11 +66,16 @@ func (w *witness) recordKeyStates() {
 	}
 }
 
+// operationIn returns the number at the end of a label, or 0, which no operation has.
+func operationIn(label string) uint64 {
+	number, _ := strconv.ParseUint(label[strings.LastIndexByte(label, ' ')+1:], 10, 64)
+	return number
+}
+
 // keysExecuted checks that an operation changes its keys as it was asked to, at most once, and never after it has failed for certain.
 func (w *witness) keysExecuted(x *execution) {
 	w.checked()
-	label := x.command.Label
-	number, _ := strconv.ParseUint(label[strings.LastIndexByte(label, ' ')+1:], 10, 64) // no operation has the number 0
+	number := operationIn(x.command.Label)
 	op, states := w.keys.all[number], x.result.Keys.Items()
 	for _, s := range states {
 		w.keys.values[s.Token] = s.Data
@@ -141,6 +146,9 @@ func (w *witness) keysReturned(op *keyOperation) {
 	w.answers++
 	w.checked()
 	w.keysAsTold(op)
+	if w.crowded && strings.HasPrefix(op.result.Detail, "ERR max number of clients") {
+		return
+	}
 	if why := op.contradiction(); why != "" {
 		w.broke([]uint64{op.seq, op.ended}, "%s; %s, although %s", op.call, op.result, why)
 	}

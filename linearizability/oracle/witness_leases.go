@@ -3,6 +3,7 @@ package oracle
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"lockstep/linearizability/history"
 )
@@ -46,7 +47,29 @@ func (w *witness) leaseReturned(l history.Line, op *operation) {
 	if !slices.ContainsFunc(w.executions[n], func(x execution) bool { return x.seq > op.seq && x.explains(op) }) {
 		w.broke([]uint64{op.seq, l.Seq}, "%s is told %s for its %v of %s, and the log gave no request with its secret that answer meanwhile",
 			op.call.Worker, cmp.Or(op.result.Error, "ok"), op.call.Operation, op.call.Path)
+	} else if op.result.ValidFor != 0 && !w.timedByTheLog(op, w.executions[n]) {
+		w.broke([]uint64{op.seq, l.Seq}, "%s is told that it has waited %v for %s and may act for %v, which the times in the log do not give",
+			op.call.Worker, op.result.Waited, op.call.Path, op.result.ValidFor)
 	}
+}
+
+// timedByTheLog reports whether the wait in an HTTP answer is the log time between two answers of the log, and whether the validity
+// is that plus the remaining time, less the permitted error of two clocks. Both are rounded down to milliseconds.
+func (w *witness) timedByTheLog(op *operation, all []execution) bool {
+	for i, last := range all {
+		if !last.explains(op) {
+			continue
+		}
+		for _, first := range all[:i+1] {
+			waited := last.result.Time - first.result.Time
+			rest := time.Duration(float64(waited+last.result.HoldRemaining)*(1-w.rate)/(1+w.rate)) - op.result.ValidFor
+			rounded := rest > -time.Microsecond && rest < time.Millisecond+time.Microsecond
+			if first.seq > op.seq && waited.Truncate(time.Millisecond) == op.result.Waited && rounded {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // explains reports whether the result of an operation on a lease follows from an execution with its secret.

@@ -18,8 +18,7 @@ var (
 	inDoubt = regexp.MustCompile(`may have taken effect|^ERR the keys were changed`)
 	// circumstantial matches the errors that do not follow from the keys: those of leaders, rights, limits and revocations.
 	circumstantial = regexp.MustCompile(
-		`^(LOADING|TRYAGAIN|NOPERM|NOAUTH|NOSCRIPT|ERR max number of clients|` +
-			`ERR the (quota|limit|grant is being revoked|key has expired|key cannot be overwritten))`)
+		`^(LOADING|TRYAGAIN|NOPERM|NOAUTH|NOSCRIPT|ERR the (quota|limit|grant is being revoked|key has expired|key cannot be overwritten))`)
 )
 
 // program is an operation of history.OpProgram.

@@ -15,7 +15,9 @@ func (w *witness) request(l history.Line, e history.Request) {
 	if a == nil {
 		a = &asked{command: e.Command, first: l.Seq, principal: w.aclHistory.principals[e.Client]}
 		w.asked[name] = a
-		if e.Command.Kind < history.FirstRead {
+		if e.Command.Kind == history.CommandAcquireLease && e.Command.SecretHash == "" {
+			w.secrets.unknown[e.Command.Label] = a
+		} else if e.Command.Kind < history.FirstRead {
 			n := nameOf(&e.Command)
 			w.byRequest[n] = append(w.byRequest[n], a)
 		}
@@ -33,6 +35,9 @@ func (a *asked) sent(attempt uint32) *sending {
 	}
 	return &a.sendings[attempt-1]
 }
+
+// failed reports whether the answers to all attempts so far say that they were certainly not executed.
+func (a *asked) failed() bool { return len(a.sendings) == a.denied && !a.decided }
 
 // asks reports whether a command in the log is this request.
 func (a *asked) asks(c *history.Command) bool {
@@ -64,6 +69,7 @@ func (w *witness) executed(l history.Line, index uint64, c *history.Command, r h
 		return
 	}
 	w.checked()
+	w.learnSecret(c)
 	// Of two equal requests, take the later one: a client reuses a sequence only if the first
 	// request will certainly never be executed.
 	for _, a := range slices.Backward(w.byRequest[n]) {
@@ -72,7 +78,9 @@ func (w *witness) executed(l history.Line, index uint64, c *history.Command, r h
 			return
 		}
 	}
-	w.broke([]uint64{l.Seq}, "entry %d holds %s, which no client has sent", index, c)
+	if !w.secrets.mayWithdraw(c) {
+		w.broke([]uint64{l.Seq}, "entry %d holds %s, which no client has sent", index, c)
+	}
 }
 
 // answer checks that an answer follows from the log.
@@ -92,6 +100,10 @@ func (w *witness) answer(l history.Line, e history.Answer) {
 		if e.Result.Code != history.CodeUnknownOutcome && !s.denied {
 			s.denied = true
 			a.denied++
+		}
+		// A later attempt would hide an outcome in doubt that was reported as a failure.
+		if n := nameOf(&a.command); e.Result.Code == history.CodeNoLeader && a.failed() && (n.number != 0 || n.secret != "") {
+			w.failureIsAbsent(n, a, w.byRequest[n])
 		}
 	case a.command.Kind >= history.FirstRead:
 		if e.Result.Kind == history.ResultRefused {
@@ -199,7 +211,7 @@ func (w *witness) negative(l history.Line, client string, a *asked, r history.Re
 func (w *witness) failuresAreAbsent() {
 	for n, all := range w.byRequest {
 		for _, a := range all {
-			if len(a.sendings) == a.denied && !a.decided && n.number != 0 {
+			if a.failed() && n.number != 0 {
 				w.failureIsAbsent(n, a, all)
 			}
 		}
