@@ -34,12 +34,15 @@ const (
 	EventJoining Event = 10
 	// EventRemoval: an operator is about to ask for the removal of a member.
 	EventRemoval Event = 11
+	// EventRush: many callers are about to use the gateways of a node.
+	EventRush Event = 12
 )
 
 var eventNames = []string{
 	"none", EventElected: "elected", EventVoteGiven: "vote-given", EventVoteTaken: "vote-taken",
 	EventOtherDisk: "other-disk", EventSilence: "silence", EventQuorumCheck: "quorum-check",
 	EventAppending: "appending", EventVoted: "voted", EventDiscarding: "discarding", EventJoining: "joining", EventRemoval: "removal",
+	EventRush: "rush",
 }
 
 // events describes each event, and names a kind of fault that brings it about. Quorum checks and writes need none.
@@ -59,6 +62,7 @@ var events = []struct {
 	EventDiscarding:  {"a node discards entries", "partition shape=isolate-leader", []string{"crash"}},
 	EventJoining:     {"an empty disk joins", "wiped-minority", []string{"stalled-disk"}},
 	EventRemoval:     {"an operator removes a member", "remove", []string{"crash"}},
+	EventRush:        {}, // its faults are drawn with the workload that brings it about
 }
 
 var deposing = []string{"depose"}

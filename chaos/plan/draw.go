@@ -107,6 +107,7 @@ func Draw(seed uint64, limits Limits) Plan {
 	if !limits.Calm && limits.Scene == SceneMixed {
 		d.faults(random.New(seed, random.DrawFaults, 0))
 	}
+	d.rushes(random.New(seed, random.DrawWorkload, 14))
 	d.directed(random.New(seed, random.DrawDirected, 0))
 	d.postpone(d.setUpTime() - time.Second)
 	d.plan.Settings.LiveWithin = d.liveWithin()

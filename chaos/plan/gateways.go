@@ -75,14 +75,21 @@ func (a *Program) fields() []field.Field {
 	}
 }
 
+// Rush sends new callers to the gateways of one node at once, and waits for them. The worker draws the node, and what each caller does.
+type Rush struct{ Redis, HTTP int }
+
+func (a *Rush) fields() []field.Field {
+	return []field.Field{field.Count("redis", &a.Redis, 0, 32, 0), field.Count("http", &a.HTTP, 0, 32, 0)}
+}
+
 // UsesRedis reports whether the plan has callers of the Redis port.
 func (p Plan) UsesRedis() bool {
-	return p.Settings.Tour || len(Actions[*Keys](p))+len(Actions[*Program](p)) > 0
+	return p.Settings.Tour || len(Actions[*Keys](p))+len(Actions[*Program](p))+len(Actions[*Rush](p)) > 0
 }
 
 // UsesHTTP reports whether the plan may have callers of the HTTP API.
 func (p Plan) UsesHTTP() bool {
-	return p.Settings.Tour || len(Actions[*Lease](p))+len(Actions[*HTTPSession](p)) > 0
+	return p.Settings.Tour || len(Actions[*Lease](p))+len(Actions[*HTTPSession](p))+len(Actions[*Rush](p)) > 0
 }
 
 // KeysAndLocks returns the numbers of the keys that workers take, and the paths of those and of the other locks without permits. Key 0

@@ -27,6 +27,8 @@ type Lease struct {
 	HTTP bool
 	// IdempotencyKeys gives HTTP requests that header, and Acquire no secret. A lease that is passed on has a secret.
 	IdempotencyKeys bool
+	// NoSecret lets the node generate the secret of an HTTP request without that header. Such a request cannot be repeated.
+	NoSecret bool
 	// Repeats sends each HTTP request again after its answer. The Go client extends the lease once more, during its release.
 	Repeats bool
 }
@@ -56,6 +58,7 @@ func (a *Lease) fields() []field.Field {
 		field.Yes("abandons", &a.Abandons),
 		field.Word{At: &a.To, Valid: checkWorker, Samples: []string{"c1/w1", "c2/w1"}}.Named("to"),
 		field.Yes("http", &a.HTTP), field.Yes("idempotency-keys", &a.IdempotencyKeys), field.Yes("repeats", &a.Repeats),
+		field.Yes("no-secret", &a.NoSecret),
 	}
 }
 

@@ -141,7 +141,9 @@ func (p Plan) Intruders() []string {
 
 // Admits reports whether a kind of fault could have been drawn for the plan. Only some plans have faults that begin at events.
 func (p Plan) Admits(k fault.Kind) bool {
-	hasPairs := slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.On != 0 && f.On.IsStep() == k.On.IsStep() })
+	hasPairs := slices.ContainsFunc(p.Faults, func(f Fault) bool {
+		return f.On != 0 && f.On != fault.EventRush && f.On.IsStep() == k.On.IsStep()
+	})
 	return k.Possible(p.Cluster()) && (k.On == 0 || hasPairs)
 }
 

@@ -220,6 +220,7 @@ var actions = []struct {
 	{"keys", new(Keys)},
 	{"program", new(Program)},
 	{"http-session", new(HTTPSession)},
+	{"rush", new(Rush)},
 }
 
 // maxDuration bounds every duration within a step or fault.

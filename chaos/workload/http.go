@@ -36,6 +36,10 @@ type httpClient struct {
 	tellsTimeouts bool
 	// next selects the node for the next request.
 	next atomic.Int64
+	// rushes counts the rushes under way. Meanwhile requests stay with a node until it fails, and wait long for its answers.
+	rushes atomic.Int32
+	// newest is the session that was opened last.
+	newest atomic.Uint64
 }
 
 // newHTTPClient draws the protocol of the process. Its connections end with life.
@@ -67,7 +71,7 @@ func (p *process) newHTTPClient(life context.Context) *httpClient {
 
 // node returns the node for a request. As behind a load balancer, it often differs from the last one.
 func (c *httpClient) node() string {
-	if c.draw(4) == 0 && !c.healed() {
+	if c.draw(4) == 0 && !c.healed() && c.rushes.Load() == 0 {
 		c.next.Add(1)
 	}
 	return c.nodes[int(c.next.Load())%len(c.nodes)]
@@ -88,6 +92,16 @@ func (c *httpClient) retry(ctx context.Context, repeats bool, attempt func(node 
 			return &client.Error{Err: client.ErrOutcomeUnknown, Detail: err.Error()}
 		}
 	}
+}
+
+// once is like retry, for a request that must not be repeated.
+func (c *httpClient) once(attempt func(node string) error) error {
+	err := attempt(c.node())
+	if err == nil || reasonOf(err) != "" {
+		return err
+	}
+	c.next.Add(1)
+	return &client.Error{Err: client.ErrOutcomeUnknown, Detail: err.Error()}
 }
 
 // reasonOf returns the reason of a final error, or "" if the request has to be repeated.
@@ -129,7 +143,7 @@ func urlOf(node, method string) string { return "http://" + node + "/lockstep.v1
 // post makes one attempt.
 func post[Out, In any](ctx context.Context, c *httpClient, url string, header http.Header, in *In) (*connect.Response[Out], error) {
 	timeout := attemptTimeout
-	if c.draw(4) == 0 && !c.healed() || len(c.nodes) == 1 {
+	if (c.draw(4) == 0 || c.rushes.Load() > 0) && !c.healed() || len(c.nodes) == 1 {
 		timeout = longAttemptTimeout
 	}
 	ctx, cancel := c.within(ctx, timeout)

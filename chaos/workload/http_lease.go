@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -23,11 +24,14 @@ type httpLease struct {
 	use    leaseUse
 	grants []client.GrantInfo
 	span   validity.Span
+	// waited and validFor are the times in the last answer.
+	waited, validFor time.Duration
 }
 
 // leased is the answer to Acquire and Extend.
 type leased interface {
 	GetLease() uint64
+	GetValidForMs() uint32
 	GetToken() uint64
 	GetFloor() uint64
 	GetAnd() []*lockstepv1.LeasedLock
@@ -62,15 +66,21 @@ func (l *httpLease) acquire(ctx context.Context) error {
 	if l.use.key == "" {
 		request.Secret = l.use.Secret
 	}
+	if l.use.Secret == "" { // the oracles find the request in the log by its label
+		request.Label = fmt.Sprint(a.Worker, " ", a.Op)
+	}
 	answer, sent, err := askLease[lockstepv1.LeaseServiceAcquireResponse](ctx, l, "Acquire", l.use.key, request, history.Command{
-		Kind: history.CommandAcquireLease, Path: a.Path, Mode: a.Mode, Permits: a.Permits, Of: a.Of, And: a.And, Label: a.Worker,
+		Kind: history.CommandAcquireLease, Path: a.Path, Mode: a.Mode, Permits: a.Permits, Of: a.Of, And: a.And, Label: request.GetLabel(),
 		Data: a.Data, Wait: a.Wait, Hold: a.Hold, Delay: a.Delay, Priority: a.Priority, Checked: a.Checked, Version: a.Version,
 	})
-	if err == nil {
-		l.use.Secret = answer.GetSecret()
-		l.learn(answer, sent, answer.ValidForMs)
+	if err != nil {
+		return err
 	}
-	return err
+	l.use.Secret = answer.GetSecret()
+	l.use.Call.SecretHash = cmp.Or(a.SecretHash, observe.SecretHash([]byte(l.use.Secret)))
+	l.learn(answer, sent, answer.ValidForMs)
+	l.waited = time.Duration(answer.GetWaitedMs()) * time.Millisecond
+	return nil
 }
 
 func (l *httpLease) Extend(ctx context.Context, ttl time.Duration) error {
@@ -108,7 +118,7 @@ func askLease[Out, In any](
 	}
 	command.SecretHash = l.use.Call.SecretHash
 	record := history.Request{Client: l.cfg.Client, Call: firstHTTPCall + l.deps.NextOp(), Command: command}
-	err = l.retry(ctx, l.use.repeats, func(node string) error {
+	attempt := func(node string) error {
 		sent = l.reading()
 		record.Attempt++
 		record.Node = node
@@ -117,8 +127,18 @@ func askLease[Out, In any](
 		if err == nil {
 			answer = response.Msg
 		}
+		// A gateway sends a waiting request several times, and net/http silently repeats one with an idempotency key.
+		if frameIn(err).GetProblem().GetCode() == lockstepv1.Code_CODE_NO_LEADER && command.Wait == 0 && key == "" {
+			denial := history.Result{Kind: history.ResultProblem, Code: history.CodeNoLeader}
+			l.record.Record(history.Answer{Client: record.Client, Call: record.Call, Attempt: record.Attempt, Node: node, Result: denial})
+		}
 		return err
-	})
+	}
+	if l.use.Secret == "" {
+		err = l.once(attempt)
+	} else {
+		err = l.retry(ctx, l.use.repeats, attempt)
+	}
 	return answer, sent, clientError(err)
 }
 
@@ -130,6 +150,7 @@ func ttlMs(ttl time.Duration) *uint32 {
 }
 
 func (l *httpLease) learn(answer leased, sent validity.Reading, validForMs *uint32) {
+	l.waited, l.validFor = 0, time.Duration(answer.GetValidForMs())*time.Millisecond
 	if validForMs == nil { // the lease has no end
 		validForMs = new(uint32(math.MaxUint32))
 	}

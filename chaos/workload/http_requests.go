@@ -102,11 +102,33 @@ func positionOf(p *lockstepv1.Position) history.Position {
 	return history.Position{Index: p.GetIndex(), N: p.GetN()}
 }
 
+func forged(session uint64) string { return fmt.Sprintf("%d.1.%x", session, "the secret of nobody") }
+
+// sendHeartbeat makes one attempt. Some requests begin with a heartbeat for the neighbour, with a wrong secret.
+func (s *httpSession) sendHeartbeat(ctx context.Context, node string) (*lockstepv1.HeartbeatResult, error) {
+	sessions := s.header[headerSession]
+	forges := s.neighbour != 0 && s.neighbour != s.id && s.draw(3) == 0
+	if forges {
+		sessions = append([]string{forged(s.neighbour)}, sessions...)
+	}
+	url := urlOf(node, "SessionService/SendHeartbeats")
+	response, err := post[lockstepv1.NodeFrame](ctx, s.http, url, http.Header{headerSession: sessions}, new(lockstepv1.SendHeartbeats))
+	if err != nil {
+		return nil, err
+	}
+	results := response.Msg.GetHeartbeatReply().GetResults()
+	if forges && results[0].GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE {
+		theft := s.call(history.Call{Worker: s.name + ".thief", Operation: history.OpSteal, Session: s.neighbour, HTTP: true})
+		s.returned(theft, history.Return{Outcome: history.OutcomeOK, Detail: "its heartbeat is acknowledged"})
+	}
+	return results[len(sessions)-1], nil
+}
+
 // forge asks for the session with a wrong secret or none. It mostly uses a connection that has had the right one, as a proxy would.
 func (s *httpSession) forge(ctx context.Context) {
 	header := http.Header{}
 	if s.draw(3) > 0 {
-		header.Set(headerSession, fmt.Sprintf("%d.1.%x", s.id, "the secret of nobody"))
+		header.Set(headerSession, forged(s.id))
 	}
 	op := s.call(s.callOf(history.OpSteal))
 	url := urlOf(s.http.node(), "SessionService/GetSession")

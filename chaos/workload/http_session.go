@@ -16,8 +16,10 @@ import (
 // httpSession is a session over HTTP, and its Lease on the one lock that it may hold.
 type httpSession struct {
 	*worker
-	step       *plan.HTTPSession
-	id         uint64
+	step *plan.HTTPSession
+	id   uint64
+	// neighbour is the session that the process had opened before, or 0.
+	neighbour  uint64
 	ttl, grace time.Duration
 	// header has the session's credential.
 	header http.Header
@@ -96,6 +98,7 @@ func (s *httpSession) begin(ctx context.Context) bool {
 		return false
 	}
 	s.id = answer.GetSessionOpened().GetSession()
+	s.neighbour = s.http.newest.Swap(s.id)
 	s.acknowledged(history.BeatOpen, sent)
 	s.returned(op, history.Return{Outcome: history.OutcomeOK, Session: s.id, Incarnation: 1})
 	return true
@@ -153,12 +156,11 @@ func (s *httpSession) heartbeat(ctx context.Context) (changed history.Position, 
 	ctx, cancel := s.within(ctx, s.ttl)
 	defer cancel()
 	_ = s.http.retry(ctx, false /* repeats */, func(node string) error {
-		url, sent := urlOf(node, "SessionService/SendHeartbeats"), s.deps.Now()
-		response, err := post[lockstepv1.NodeFrame](ctx, s.http, url, s.header, new(lockstepv1.SendHeartbeats))
+		sent := s.deps.Now()
+		result, err := s.sendHeartbeat(ctx, node)
 		if err != nil {
 			return err
 		}
-		result := response.Msg.GetHeartbeatReply().GetResults()[0]
 		changed, alive = positionOf(result.GetGrantsPosition()), result.GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE
 		if alive {
 			s.acknowledged(history.BeatHeartbeat, sent)

@@ -19,6 +19,7 @@ const leaseTimeout = 5 * time.Second
 
 // leaseUse is a worker's use of a lease. The exported fields travel to an heir.
 type leaseUse struct {
+	// Secret is empty until the node has answered, if the node is to generate it.
 	Secret string
 	// Call has acquired the lease.
 	Call   history.Call
@@ -31,7 +32,9 @@ type leaseUse struct {
 // lease runs a lease step.
 func (w *worker) lease(ctx context.Context, a *plan.Lease) bool {
 	t := w.leaseUseOf(a)
-	w.old = t
+	if t.Secret != "" {
+		w.old = t
+	}
 	waiting, answered := context.WithCancel(ctx)
 	if a.Dies > 0 {
 		go func() {
@@ -117,6 +120,8 @@ func (w *worker) leaseUseOf(a *plan.Lease) leaseUse {
 	if a.IdempotencyKeys && a.HTTP && a.To == "" && w.http != nil {
 		t.key = "the idempotency key of " + name
 		t.Secret, t.Call.SecretHash, _ = w.derive(t.key)
+	} else if a.NoSecret && a.HTTP && w.http != nil {
+		t.Secret, t.Call.SecretHash = "", ""
 	}
 	return w.adopt(t, a.HTTP)
 }
@@ -166,6 +171,7 @@ func (w *worker) acquireLease(ctx context.Context, t *leaseUse, timeout time.Dur
 	c := t.Call
 	c.Timeout = timeout
 	op := w.call(c)
+	t.Call.Op = op
 	ctx, cancel := w.within(ctx, timeout)
 	defer cancel()
 	l, err := w.requestLease(ctx, *t)
@@ -174,6 +180,9 @@ func (w *worker) acquireLease(ctx context.Context, t *leaseUse, timeout time.Dur
 		return false
 	}
 	t.handle = l
+	if over, is := l.(*httpLease); is && t.Secret == "" {
+		t.Secret, t.Call.SecretHash = over.use.Secret, over.use.Call.SecretHash
+	}
 	w.returned(op, t.told())
 	return true
 }
@@ -220,5 +229,8 @@ func (t leaseUse) told() history.Return {
 		}
 	}
 	r.And = history.ListOf(and...)
+	if l, is := t.handle.(*httpLease); is {
+		r.Waited, r.ValidFor = l.waited, l.validFor
+	}
 	return r
 }

@@ -36,6 +36,8 @@ type Deps struct {
 	// Open creates the process's client. After a failure it is called again, with a pause.
 	// The client of a tour may dial only one node. Otherwise only is empty.
 	Open func(ctx context.Context, only string) (*client.Client, error)
+	// Rushes, if not nil, is called just before a rush of callers goes to a node. It returns false to turn that node down.
+	Rushes func(node string) bool
 	// Visits reports whether a node is part of the process's tour. It is called after the healing, and its answer may change.
 	Visits func(node string) bool
 	// HTTP connects to the HTTP API of a node, for "http/1.1" or "h2". Without it, leases use the client, and HTTP sessions do nothing.

@@ -84,6 +84,9 @@ func (a author) program() [][]history.Statement {
 		for range length {
 			all = append(all, a.pipelined()...)
 		}
+		if a.step.Pause == 0 { // the first batch then has a change and further commands
+			return [][]history.Statement{append(a.fill(takeTemplate), all...)}
+		}
 	}
 	return [][]history.Statement{a.sometimes(2, takeTemplate), all}
 }

@@ -18,7 +18,7 @@ func (p *process) tour(ctx context.Context) {
 	deps := p.deps
 	deps.Healed, deps.Orders, deps.Idle = nil, nil, nil // nothing cuts the steps of a visitor short
 	deps.Rand = rand.New(rand.NewPCG(p.cfg.Plan.Seed, 0))
-	first, hangsUp := p.draw(len(p.nodes)), len(plan.Actions[*plan.Lease](p.cfg.Plan)) > 0
+	first, hangsUp := p.draw(len(p.nodes)), len(plan.Actions[*plan.Lease](p.cfg.Plan))+len(plan.Actions[*plan.Rush](p.cfg.Plan)) > 0
 	for _, node := range slices.Concat(p.nodes[first:], p.nodes[:first]) {
 		if ctx.Err() != nil || !p.deps.Visits(node) {
 			continue
@@ -42,7 +42,7 @@ func (p *process) tour(ctx context.Context) {
 // visit lets callers compete for a lock and give up. Then each must get a lock of the plan, and the Redis client all keys.
 func (p *process) visit(ctx context.Context, hangsUp bool) {
 	keys, locks := p.cfg.Plan.KeysAndLocks()
-	short := time.Millisecond + p.cfg.Plan.Settings.Latency*time.Duration(1+p.draw(16))
+	short := p.fewTrips()
 	rivals := callersOf(func() string { return plan.KeyPath(0) }, short, short)
 	for range 3 {
 		rivals = append(rivals, &plan.Keys{Count: 1, TTL: time.Second, Wait: 4 * short, Timeout: 2 * short, Times: 2})
@@ -54,6 +54,7 @@ func (p *process) visit(ctx context.Context, hangsUp bool) {
 	}
 	together(callers, func(i int) { p.asGuest(ctx, func(w *worker) { w.insist(ctx, callers[i]) }) })
 	if hangsUp {
+		p.asGuest(ctx, func(w *worker) { w.awaitWithdrawal(ctx) })
 		p.asGuest(ctx, func(w *worker) { w.outwaitHangUp(ctx) })
 	}
 }
@@ -70,6 +71,24 @@ func callersOf(path func() string, wait, keep time.Duration) []plan.Action {
 
 func exclusive(path string) []plan.LockRequest {
 	return []plan.LockRequest{{Path: path, Mode: plan.Exclusive}}
+}
+
+// awaitWithdrawal lets a caller without a secret hang up in a queue, until the lock is free at once afterwards. Nobody but the
+// gateway can withdraw that request, and the gateway tries only once.
+func (w *worker) awaitWithdrawal(ctx context.Context) {
+	locks := exclusive("/hang-up")
+	for noticed := time.Second; ; noticed = 3 * time.Second {
+		held := w.leaseUseOf(&plan.Lease{Locks: locks, TTL: 2 * leaseTimeout, Wait: plan.Forever})
+		if !w.acquireLease(ctx, &held, 2*leaseTimeout) {
+			return
+		}
+		w.lease(ctx, &plan.Lease{Locks: locks, TTL: leaseTimeout, Wait: plan.Forever, Timeout: noticed, HTTP: true, NoSecret: true})
+		w.sleep(ctx, noticed)
+		w.releaseLease(ctx, held)
+		if w.lease(ctx, &plan.Lease{Locks: locks, TTL: leaseTimeout, Wait: time.Second}) {
+			return
+		}
+	}
 }
 
 // outwaitHangUp gets a lock for which an HTTP caller has stopped waiting. A gateway that still claimed it would block it for an hour.

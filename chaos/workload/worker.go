@@ -158,6 +158,8 @@ func (w *worker) do(ctx context.Context, action plan.Action) bool {
 		return w.keys(ctx, a)
 	case *plan.Program:
 		return w.program(ctx, a)
+	case *plan.Rush:
+		return w.rush(ctx, a)
 	case *plan.HTTPSession:
 		return w.httpSession(ctx, a)
 	case *plan.Idle:

@@ -92,6 +92,23 @@ func (c *process) visits(node string) bool {
 	return slices.Index(w.core.Clients, c.name) == 0 && slices.Contains(w.core.Nodes, node) && member && !w.apart(node, w.Leader())
 }
 
+// rushes reports a rush to the nemesis, or returns false if its requests could not reach a leader.
+func (c *process) rushes(node string) bool {
+	w := c.world
+	states := map[string]fault.NodeState{}
+	for _, n := range w.Nodes() {
+		states[n.Name] = n
+	}
+	const lag = 4 // entries
+	leader, n := w.Leader(), states[node]
+	serves := n.Member && n.Running && !n.Paused && n.TakesPart && n.Applied+lag >= states[leader].Applied
+	if !serves || leader == "" || w.apart(node, leader) || w.apart(c.name, node) {
+		return false
+	}
+	w.nemesis.Happened(fault.EventRush, node)
+	return true
+}
+
 // gatewayConn is a connection to a gateway, without TLS. The address of a client stands for its certificate.
 type gatewayConn struct {
 	net.Conn

@@ -1,0 +1,84 @@
+package workload
+
+import (
+	"context"
+	"time"
+
+	"lockstep/chaos/plan"
+)
+
+const (
+	// firstRushKey is above the keys of all drawn steps.
+	firstRushKey = 200
+	// rushTimeout lets a caller hear what a gateway says when it gives up.
+	rushTimeout = 7 * time.Second
+)
+
+// rush runs a rush step.
+func (w *worker) rush(ctx context.Context, a *plan.Rush) bool {
+	if w.http == nil || w.deps.Redis == nil {
+		return false
+	}
+	var callers []plan.Action
+	for range a.Redis {
+		callers = append(callers, w.redisCaller(a.Redis))
+	}
+	for range a.HTTP {
+		callers = append(callers, w.httpCaller())
+	}
+	node := w.draw(len(w.nodes))
+	for w.deps.Rushes != nil && !w.deps.Rushes(w.nodes[node]) {
+		if !w.pause(ctx, attemptPause) {
+			return false
+		}
+		node = w.draw(len(w.nodes))
+	}
+	w.http.next.Store(int64(node))
+	w.http.rushes.Add(1)
+	defer w.http.rushes.Add(-1)
+	ctx, cancel := w.within(ctx, rushTimeout)
+	defer cancel()
+	together(callers, func(i int) {
+		w.asGuest(ctx, func(guest *worker) {
+			guest.useRedis()
+			guest.redis.next = node
+			guest.do(ctx, callers[i])
+		})
+	})
+	return true
+}
+
+// redisCaller draws one of so many callers. Most programs have keys of their own, so that their first request commits.
+func (w *worker) redisCaller(of int) plan.Action {
+	if w.draw(4) == 0 {
+		return &plan.Keys{
+			First: firstRushKey, Count: 1 + w.draw(2), TTL: time.Second, Wait: 200 * time.Millisecond, Timeout: w.patience(), Times: 1,
+		}
+	}
+	forms := []plan.Form{plan.Pipeline, plan.Pipeline, plan.Script, plan.Transaction}
+	return &plan.Program{Form: forms[w.draw(len(forms))], First: firstRushKey + 2 + w.draw(4*of), Count: 2, Length: 4, Timeout: rushTimeout}
+}
+
+func (w *worker) httpCaller() plan.Action {
+	path := "/rush-" + itoa(w.draw(2))
+	wait, keep := time.Duration(w.draw(3)/2)*time.Second, time.Duration(w.draw(200))*time.Millisecond
+	if w.draw(4) == 0 {
+		return &plan.HTTPSession{Path: path, Mode: plan.Exclusive, Wait: wait, Keep: keep, Times: 1, Follows: w.draw(2) == 0}
+	}
+	return &plan.Lease{
+		Locks: exclusive(path), TTL: time.Second, Wait: wait, Keep: keep, Extend: time.Duration(w.draw(3)) * time.Second,
+		Timeout: w.patience(), HTTP: true, IdempotencyKeys: w.draw(4) == 0, NoSecret: w.draw(2) == 0,
+	}
+}
+
+// patience draws a timeout. Some callers hang up within a few round trips.
+func (w *worker) patience() time.Duration {
+	if w.draw(4) > 0 {
+		return rushTimeout
+	}
+	return w.fewTrips()
+}
+
+func (p *process) fewTrips() time.Duration {
+	return time.Millisecond + p.cfg.Plan.Settings.Latency*time.Duration(1+p.draw(16))
+}
