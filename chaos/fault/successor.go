@@ -20,6 +20,14 @@ var successorKinds = []Kind{
 		begin: unheardTransfer,
 	},
 	{
+		Name: "failed-transfer", Family: membership, Needs: CanTransfer | CanCut, MinDuration: 2 * time.Second, Often: true,
+		when:  threeVoters,
+		Tests: deadClientsExpire,
+		Does:  "the leader is asked to give way to a voter that it has just lost, so Raft refuses entries and the leadership goes on",
+		Heals: "the leader reaches that voter again",
+		begin: failedTransfer,
+	},
+	{
 		Name: "late-answers", Family: membership, Needs: CanImpair | CanCut, MinDuration: 200 * time.Millisecond,
 		when:  severalVoters,
 		Tests: confirmedTerm,
@@ -80,6 +88,17 @@ func unheardTransfer(in *Injection, v values) error {
 			in.cut(leader, old)
 		}
 	})
+	return nil
+}
+
+func failedTransfer(in *Injection, _ values) error {
+	leader, others, err := in.rivals()
+	if err != nil {
+		return err
+	}
+	successor := random.Pick(in.chance, others...)
+	in.cut(leader, successor)
+	in.handOver(successor)
 	return nil
 }
 

@@ -32,7 +32,7 @@ type Limits struct {
 	// MaxClients bounds the number of client processes. MaxRate bounds how many operations all
 	// workers together begin a second when nothing delays them. 0 means the scene's default.
 	MaxClients, MaxRate int
-	// NoDirected omits the directed plans.
+	// NoDirected omits the directed plans, and the mild faults at the end.
 	NoDirected bool
 	// Leases says whether a mixed scene has leases, keys, HTTP sessions and shared handles; Unchanged leaves that to the seed.
 	Leases Switch
@@ -109,6 +109,7 @@ func Draw(seed uint64, limits Limits) Plan {
 	}
 	d.rushes(random.New(seed, random.DrawWorkload, 14))
 	d.directed(random.New(seed, random.DrawDirected, 0))
+	d.mildFaults(random.New(seed, random.DrawFaults, 1))
 	d.postpone(d.setUpTime() - time.Second)
 	d.plan.Settings.LiveWithin = d.liveWithin()
 	return d.plan

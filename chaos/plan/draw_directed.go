@@ -26,11 +26,15 @@ const (
 	directedNeed = fault.AllCapabilities &^ (fault.CanMangle | fault.CanForget | fault.CanBlock)
 )
 
+// allowExtras reports whether a plan may get workers and faults that do not heed the limits.
+func (l Limits) allowExtras() bool {
+	narrow := l.Calm || len(l.Kinds) > 0 || len(l.Habits) > 0 || l.MaxClients > 0 || l.MaxRate > 0
+	return !l.NoDirected && !narrow && l.Scene == SceneMixed && l.Can.Has(directedNeed)
+}
+
 // directed adds one of the directed plans to the drawn plan.
 func (d *drawing) directed(r *rand.Rand) {
-	l := d.limits
-	narrow := l.Calm || len(l.Kinds) > 0 || len(l.Habits) > 0 || l.MaxClients > 0 || l.MaxRate > 0
-	if l.NoDirected || narrow || l.Scene != SceneMixed || !l.Can.Has(directedNeed) || !random.OneIn(r, directedOneIn) {
+	if !d.limits.allowExtras() || !random.OneIn(r, directedOneIn) {
 		return
 	}
 	files := must(directed.ReadDir("directed"))
@@ -70,7 +74,7 @@ func (d *drawing) add(text string) {
 	d.plan.Workers = append(slices.Clip(before.Workers), with.Workers...)
 	d.plan.Faults = slices.Clip(before.Faults)
 	for _, f := range with.Faults {
-		f.ID += len(before.Faults)
+		f.ID = len(d.plan.Faults) + 1
 		d.plan.Faults = append(d.plan.Faults, f)
 	}
 	d.raiseLockLimit()

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -40,6 +41,30 @@ func (d *drawing) faults(r *rand.Rand) {
 		all[i].ID = i + 1
 	}
 	d.plan.Faults = all
+}
+
+// mildFaults appends a phase to half of all plans, in which many requests fail or overtake each other, and no process dies. A crash
+// would erase what an error path has left behind, before LIVE and the census can see it.
+func (d *drawing) mildFaults(r *rand.Rand) {
+	const length = 8 * time.Second
+	if !d.limits.allowExtras() || d.limits.Duration > 0 || random.OneIn(r, 2) {
+		return
+	}
+	s := &d.plan.Settings
+	for _, what := range []string{
+		fmt.Sprintf("stall-streams share=%d%% by=%v", logInt(r, 3, 30), logTime(r, 30*time.Millisecond, 300*time.Millisecond)),
+		fmt.Sprintf("reset-streams share=%d%%", logInt(r, 1, 4)),
+		fmt.Sprintf("drop-connections every=%v", logTime(r, 20*time.Millisecond, 300*time.Millisecond)),
+		fmt.Sprintf("partition shape=flap who=follower every=%v", s.HeartbeatTimeout/2),
+		"failed-transfer",
+		"full-shares",
+	} {
+		text := fmt.Sprintf("plan 2\nseed 1\nfault %d at=%v for=%v %s\n", len(d.plan.Faults)+1, s.Duration, length-time.Millisecond, what)
+		if faults := must(Parse(text)).Faults; r.IntN(5) < 2 && possible(faults, d.plan.Cluster()) {
+			d.plan.Faults = append(d.plan.Faults, faults...)
+		}
+	}
+	s.Duration += length
 }
 
 // setUpTime returns how long clients may need for their first grants. Each first sets the rules of each namespace.

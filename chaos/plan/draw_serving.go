@@ -7,15 +7,18 @@ import (
 	"lockstep/chaos/random"
 )
 
-// serving adds workers for rules of nodes and clients that other workers seldom meet. Each kind is in one seed of three.
+// serving adds workers for rules of nodes and clients that other workers seldom meet. Most are in one seed of three.
 func (d *drawing) serving(r *rand.Rand) {
 	if d.limits.Leases == Off || len(d.limits.Habits) > 0 || d.limits.MaxRate > 0 || !d.limits.Can.Has(directedNeed) {
 		return
 	}
-	for _, add := range []func(*rand.Rand){d.followerReads, d.brokenGrants, d.timedHolds, d.thief} {
+	for _, add := range []func(*rand.Rand){d.followerReads, d.brokenGrants, d.timedHolds, d.thief, d.cachedChanges} {
 		if random.OneIn(r, 3) {
 			add(r)
 		}
+	}
+	if !random.OneIn(r, 3) {
+		d.deserter(r)
 	}
 }
 
@@ -28,11 +31,40 @@ func (d *drawing) addLoop(r *rand.Rand, name string, think time.Duration, action
 	d.plan.Workers = append(d.plan.Workers, w)
 }
 
-// followerReads makes followers prove the age of their state all the time.
+// followerReads makes followers prove the age of their state all the time, and serve watches while they fall behind.
 func (d *drawing) followerReads(r *rand.Rand) {
 	d.plan.Settings.NearestReads = true
 	read := func(bound time.Duration) Action { return &Read{Path: guarded, Stale: logTime(r, bound/10, bound)} }
 	d.addLoop(r, "w60", 400*time.Millisecond, read(50*time.Millisecond), read(200*time.Millisecond), read(3*time.Second))
+	acquires := Actions[*Acquire](d.plan)
+	for _, client := range d.plan.Clients() {
+		if len(acquires) > 0 {
+			steps := []Step{{Do: &Watch{Prefix: random.Pick(r, acquires...).Path, Resume: true}}, {Think: 10 * time.Second, Do: new(Idle)}}
+			d.plan.Workers = append(d.plan.Workers, Worker{Client: client, Name: "w67", Steps: steps})
+		}
+	}
+}
+
+// cachedChanges changes a value while a cache loads it. Then it leaves the value alone, so that no later event repairs the cache.
+func (d *drawing) cachedChanges(r *rand.Rand) {
+	const path = "/cached"
+	write := withDefaults(new(Acquire))
+	write.Path, write.Writes = path, WritesToStay
+	steps := []Step{{Think: 700 * time.Millisecond, Do: write}, {Think: logTime(r, 30*time.Millisecond, 100*time.Millisecond), Do: write}}
+	d.plan.Workers = append(d.plan.Workers, Worker{Client: random.Pick(r, d.plan.Clients()...), Name: "w68", Steps: steps})
+	for i, name := range []string{"w58", "w59"} {
+		d.addLoop(r, name, 200*time.Millisecond, &Read{Path: path, Cache: 200 * time.Millisecond, Listed: i > 0})
+	}
+}
+
+// deserter leaves one session after the other, so that some expiry is always due.
+func (d *drawing) deserter(r *rand.Rand) {
+	if d.plan.Settings.Sessions < DefaultSettings().Sessions {
+		return // it would leave no sessions for others
+	}
+	open := withDefaults(new(OpenSession))
+	open.TTL = 3 * time.Second
+	d.addLoop(r, "w69", 800*time.Millisecond, open, new(Leave))
 }
 
 // brokenGrants ends grants behind the back of a holder that keeps checking them. Its session has concurrent requests meanwhile.

@@ -139,8 +139,8 @@ func RecipeOf(bug string, until time.Duration, over plan.Transport) swarm.Recipe
 		h, hinted = hint{adjust: replaced(p)}, true
 	}
 	r := swarm.Recipe{Limits: h.limits, Mutants: []string{bug}, Flags: " --mutant " + bug}
-	r.Limits.NoDirected = true // mutants choose their own directed plans
 	if hinted {
+		r.Limits.NoDirected = true // hints choose their own directed plans
 		r.Limits.Leases = plan.Off
 	}
 	r.Limits.Transport = plan.Plain

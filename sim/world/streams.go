@@ -11,6 +11,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"lockstep/chaos/fault"
+	"lockstep/chaos/random"
 	"lockstep/sim/gate"
 	"lockstep/sim/inside"
 	"lockstep/transport"
@@ -109,7 +110,7 @@ func (c *faultyConn) faulty(s transport.Stream) transport.Stream {
 	if limit := c.worse.BulkLag; limit > 0 && s.Purpose() == transport.PurposeBulk {
 		s = &lateStream{Stream: s, lag: time.Duration(c.net.chance.Int64N(int64(limit)) + 1)}
 	}
-	return &faultyStream{s, c}
+	return &faultyStream{s, c, random.Pick(c.net.chance, 0, 0, 1, 3)}
 }
 
 func (c *faultyConn) Park(ready func()) bool { return gate.Park(c.Conn, ready) }
@@ -125,10 +126,10 @@ func (c *faultyConn) breaks(size int) (int, bool) {
 }
 
 // stalls draws for how long a read stalls its stream.
-func (c *faultyConn) stalls() time.Duration {
+func (c *faultyConn) stalls(weight int) time.Duration {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	if c.worse.Stall == 0 || c.net.chance.IntN(million) >= c.worse.Stall {
+	if c.worse.Stall == 0 || c.net.chance.IntN(million) >= weight*c.worse.Stall {
 		return 0
 	}
 	return time.Duration(c.net.chance.Int64N(int64(c.worse.StallFor)))
@@ -177,6 +178,8 @@ func (s *tappedStream) Read(p []byte) (int, error) {
 type faultyStream struct {
 	transport.Stream
 	conn *faultyConn
+	// weight multiplies its chance to stall. If all streams were equally slow, few would overtake others.
+	weight int
 }
 
 func (s *faultyStream) Park(ready func()) bool { return gate.Park(s.Stream, ready) }
@@ -192,7 +195,7 @@ func (s *faultyStream) TryWrite(p []byte) bool {
 func (s *faultyStream) Read(p []byte) (int, error) {
 	const step = 20 * time.Millisecond // a stall ends with its fault, or with its connection
 	n, err := s.Stream.Read(p)
-	for left := s.conn.stalls(); n > 0 && left > 0 && s.conn.mayStall() && s.conn.Context().Err() == nil; left -= step {
+	for left := s.conn.stalls(s.weight); n > 0 && left > 0 && s.conn.mayStall() && s.conn.Context().Err() == nil; left -= step {
 		clockwork.NewRealClock().Sleep(min(left, step))
 	}
 	return n, err

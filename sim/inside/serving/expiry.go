@@ -1,6 +1,7 @@
 package serving
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -18,6 +19,8 @@ var (
 	nothingExpiresEarly = newRule("NothingExpiresEarly")
 	// The silence that a leader records has passed since that arrival, and is less than the TTL: otherwise the session expires.
 	silenceIsTrue = newRule("SilenceIsTrue")
+	// A healthy leader that commits entries decides within a TTL about a session with recorded silence.
+	silentSessionsExpire = newRule("SilentSessionsExpire")
 )
 
 // promise says that a leader keeps a session for ttl from heard on.
@@ -30,6 +33,7 @@ type promise struct {
 func (l *leadership) inheritSessions(e *engine.Engine) {
 	for s := range e.Sessions(0) {
 		l.promises[uint64(s.ID)] = &promise{l.now() - s.Silence, s.TTL}
+		l.undecided[uint64(s.ID)] = 0
 	}
 }
 
@@ -55,7 +59,24 @@ func (l *leadership) checkDecisions(a *replica.Applied) {
 				l.name, c.Session, l.committed-p.heard, p.ttl)
 		case *engine.Silent:
 			l.checkSilence(uint64(c.Session))
+			l.undecided[uint64(c.Session)] = 0
 		}
+	}
+}
+
+// checkUndecided counts the time between two entries against the silent sessions. Most of a long gap does not count, because the leader
+// may have been stalled, or unable to commit.
+func (l *leadership) checkUndecided(gap time.Duration) {
+	const maxGap, margin = 250 * time.Millisecond, 2 * time.Second
+	for _, id := range slices.Sorted(maps.Keys(l.undecided)) {
+		s := l.log.session(id).at(l.applied)
+		if !s.alive || s.silence == 0 || len(l.impaired[l.name]) > 0 {
+			delete(l.undecided, id)
+			continue
+		}
+		l.undecided[id] += min(gap, maxGap)
+		l.require(silentSessionsExpire, l.undecided[id] <= s.ttl+margin,
+			"%s has committed entries for %v, but none about session %d, which is silent and has a TTL of %v", l.name, l.undecided[id], id, s.ttl)
 	}
 }
 

@@ -36,6 +36,8 @@ type leadership struct {
 	// logOrigin is the latest moment, on the monotonic clock, at which its log clock can have shown 0. It is zero before the first stamp.
 	logOrigin time.Time
 	promises  map[uint64]*promise
+	// undecided says for how long it has committed entries since it last recorded the silence of each session.
+	undecided map[uint64]time.Duration
 }
 
 // configuration is a set of voters, and until when a quorum check may have begun with it.
@@ -45,7 +47,10 @@ type configuration struct {
 }
 
 func newLeadership(n *node, term uint64) *leadership {
-	return &leadership{node: n, term: term, proposed: map[uint64]instant{}, confirmed: map[string]instant{}, promises: map[uint64]*promise{}}
+	return &leadership{
+		node: n, term: term, proposed: map[uint64]instant{}, confirmed: map[string]instant{},
+		promises: map[uint64]*promise{}, undecided: map[uint64]time.Duration{},
+	}
 }
 
 func (l *leadership) storing(e *raft.Log) {
@@ -90,6 +95,7 @@ func (l *leadership) adoptConfiguration() {
 }
 
 func (l *leadership) apply(e *engine.Engine, a *replica.Applied, voters func() []string) {
+	l.checkUndecided(l.proposed[a.Entry.Index] - l.committed)
 	l.committed = l.proposed[a.Entry.Index]
 	delete(l.proposed, a.Entry.Index)
 	began := slices.ContainsFunc(a.Outcome.Events, func(ev engine.Event) bool { return ev.Kind == engine.EventLeadershipBegan })

@@ -36,13 +36,15 @@ type Monitor struct {
 	elected map[uint64]bool
 	// tenants holds the sessions of the native protocol.
 	tenants map[incarnation]*tenant
+	// impaired names the faults that affect each machine itself.
+	impaired map[string][]string
 }
 
 // New returns a Monitor that knows no process yet.
 func New(require Require) *Monitor {
 	return &Monitor{
 		require: require, log: newLog(), nodes: map[string]*node{}, clients: map[string]*client{},
-		elected: map[uint64]bool{}, tenants: map[incarnation]*tenant{},
+		elected: map[uint64]bool{}, tenants: map[incarnation]*tenant{}, impaired: map[string][]string{},
 	}
 }
 
@@ -51,6 +53,12 @@ func (m *Monitor) Recorded(event history.Event) {
 	switch e := event.(type) {
 	case history.Epoch:
 		clear(m.elected)
+	case history.Impairment:
+		if e.To == "" && e.Over {
+			m.impaired[e.Name] = slices.DeleteFunc(m.impaired[e.Name], func(what string) bool { return what == e.What })
+		} else if e.To == "" {
+			m.impaired[e.Name] = append(m.impaired[e.Name], e.What)
+		}
 	case history.Valid:
 		if t := m.tenants[incarnation{e.Session, e.Incarnation}]; t != nil && e.Held {
 			t.reliesOn(e)
