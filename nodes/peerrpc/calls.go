@@ -77,7 +77,7 @@ func New(ctx context.Context, p Peers, answers Answers, logger *slog.Logger) *Ca
 // Reply receives the reply to a request, or nil if there is none.
 type Reply func(*lockstepv1.PeerReply)
 
-// Ask sends a request and calls reply once, with nil if the stream breaks.
+// Ask sends a request and calls reply once, with nil if the stream breaks or the node has not loaded its state yet.
 func (a *Caller) Ask(node string, q *lockstepv1.PeerRequest, reply Reply) {
 	a.mu.Lock()
 	a.next++
@@ -181,6 +181,9 @@ func (l *peerStream) converse() error {
 		done := l.open[reply.GetId()]
 		delete(l.open, reply.GetId())
 		l.mu.Unlock()
+		if reply.GetBody() == nil {
+			reply = nil
+		}
 		if done != nil {
 			done(reply)
 		}
@@ -197,54 +200,63 @@ func (a *Caller) serve(ctx context.Context, in *peers.Inbound) {
 		if err := transport.ReadMessage(in.Frames, q); err != nil {
 			return
 		}
-		if !a.answer(ctx, writer, q) {
-			return
-		}
+		a.answer(ctx, responder{in.Stream, writer, q.GetId()}, q)
 	}
 }
 
-// answer answers one request. It returns false if the stream is no longer usable.
-func (a *Caller) answer(ctx context.Context, writer *transport.FrameWriter, q *lockstepv1.PeerRequest) bool {
+// responder sends the reply to one request.
+type responder struct {
+	stream transport.Stream
+	writer *transport.FrameWriter
+	id     uint64
+}
+
+// send ends the stream if the reply does not fit into the queue. Otherwise the request would stay open at the other node.
+func (r responder) send(reply *lockstepv1.PeerReply) {
+	reply.Id = r.id
+	if r.writer.TryEnqueueMessage(reply) != nil {
+		r.stream.Reset()
+	}
+}
+
+// answer sends one reply to a request, now or later. The reply has no body if Raft has not loaded its state yet.
+func (a *Caller) answer(ctx context.Context, r responder, q *lockstepv1.PeerRequest) {
+	reply := &lockstepv1.PeerReply{}
 	switch body := q.GetBody().(type) {
 	case *lockstepv1.PeerRequest_Confirm:
 		term, ready := a.answers.Term()
-		if !ready {
-			return true // do not answer: Raft has not loaded its state yet
+		if ready {
+			reply.Body = &lockstepv1.PeerReply_Confirm{Confirm: &lockstepv1.ConfirmReply{Term: term, Nonce: body.Confirm.GetNonce()}}
 		}
-		return writer.TryEnqueueMessage(&lockstepv1.PeerReply{Id: q.GetId(), Body: &lockstepv1.PeerReply_Confirm{
-			Confirm: &lockstepv1.ConfirmReply{Term: term, Nonce: body.Confirm.GetNonce()},
-		}}) == nil
+		r.send(reply)
 	case *lockstepv1.PeerRequest_ReadIndex:
 		a.answers.ReadIndex(func(index uint64, problem *lockstepv1.Problem) {
-			reply := &lockstepv1.PeerReply{Id: q.GetId()}
 			if problem != nil {
 				reply.Body = &lockstepv1.PeerReply_Problem{Problem: problem}
 			} else {
 				reply.Body = &lockstepv1.PeerReply_ReadIndex{ReadIndex: &lockstepv1.ReadIndexReply{Index: index}}
 			}
-			_ = writer.TryEnqueueMessage(reply) // a caller that does not read will ask again
+			r.send(reply)
 		})
-		return true
 	case *lockstepv1.PeerRequest_Abilities:
-		return writer.TryEnqueueMessage(&lockstepv1.PeerReply{Id: q.GetId(), Body: &lockstepv1.PeerReply_Abilities{
-			Abilities: a.answers.Abilities(),
-		}}) == nil
+		reply.Body = &lockstepv1.PeerReply_Abilities{Abilities: a.answers.Abilities()}
+		r.send(reply)
 	case *lockstepv1.PeerRequest_View:
-		view := a.answers.View()
-		return view == nil || writer.TryEnqueueMessage(&lockstepv1.PeerReply{Id: q.GetId(), Body: &lockstepv1.PeerReply_View{View: view}}) == nil
+		if view := a.answers.View(); view != nil {
+			reply.Body = &lockstepv1.PeerReply_View{View: view}
+		}
+		r.send(reply)
 	case *lockstepv1.PeerRequest_Status:
 		go func() { // the stream carries urgent requests, too
-			reply := &lockstepv1.PeerReply{Id: q.GetId()}
 			if status := a.answers.ProbedStatus(); status != nil {
 				reply.Body = &lockstepv1.PeerReply_Status{Status: status}
 			}
-			_ = writer.TryEnqueueMessage(reply) // a caller that does not read will ask again
+			r.send(reply)
 		}()
-		return true
 	case *lockstepv1.PeerRequest_History:
 		a.answers.History(ctx, body.History, func(found *lockstepv1.History, problem *lockstepv1.Problem) {
-			reply := &lockstepv1.PeerReply{Id: q.GetId(), Body: &lockstepv1.PeerReply_History{History: found}}
-			if problem == nil && writer.Pending() > historyBytes {
+			reply.Body = &lockstepv1.PeerReply_History{History: found}
+			if problem == nil && r.writer.Pending() > historyBytes {
 				problem = &lockstepv1.Problem{
 					Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: "its send queue is full: try again",
 				}
@@ -252,10 +264,9 @@ func (a *Caller) answer(ctx context.Context, writer *transport.FrameWriter, q *l
 			if problem != nil {
 				reply.Body = &lockstepv1.PeerReply_Problem{Problem: problem}
 			}
-			_ = writer.TryEnqueueMessage(reply) // a caller that does not read will ask again
+			r.send(reply)
 		})
-		return true
 	default:
-		return false
+		r.stream.Reset()
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,11 +28,18 @@ type node struct {
 	term  uint64
 	ready bool
 	index uint64
+	// If postpones is set, searches of the history wait in postponed.
+	postpones bool
+	postponed []func(*lockstepv1.History, *lockstepv1.Problem)
 }
 
 func (n *node) Term() (uint64, bool) { return n.term, n.ready }
 
 func (n *node) History(_ context.Context, q *lockstepv1.ListHistory, done func(*lockstepv1.History, *lockstepv1.Problem)) {
+	if n.postpones {
+		n.postponed = append(n.postponed, done)
+		return
+	}
 	done(&lockstepv1.History{Records: [][]byte{[]byte(q.GetPrefix())}}, nil)
 }
 
@@ -95,6 +103,10 @@ func confirmation(nonce uint64) *lockstepv1.PeerRequest {
 	return &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Confirm{Confirm: &lockstepv1.ConfirmRequest{Term: 7, Nonce: nonce}}}
 }
 
+func history() *lockstepv1.PeerRequest {
+	return &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_History{History: &lockstepv1.ListHistory{}}}
+}
+
 // ask sends a request and returns the channel that receives its reply.
 func ask(a *node, to string, q *lockstepv1.PeerRequest) <-chan *lockstepv1.PeerReply {
 	replies := make(chan *lockstepv1.PeerReply, 2)
@@ -124,12 +136,13 @@ func TestEachCallGetsItsOwnAnswer(t *testing.T) {
 	})
 }
 
-func TestNodeThatHasNotLoadedItsStateDoesNotAnswer(t *testing.T) {
+func TestNodeThatHasNotLoadedItsStateHasNoAnswer(t *testing.T) {
 	pair(t, func(t *testing.T, _ *simnet.Net, a, b *node) {
 		b.ready = false
 		silent := ask(a, "b", confirmation(1))
-		synctest.Wait()
-		assert.Empty(t, silent)
+		time.Sleep(time.Second)
+		require.Len(t, silent, 1, "the request does not stay open")
+		assert.Nil(t, <-silent)
 		b.ready = true
 		assert.EqualValues(t, 2, (<-ask(a, "b", confirmation(2))).GetConfirm().GetNonce())
 		assert.Empty(t, silent, "once is once: it does not answer later either")
@@ -138,17 +151,40 @@ func TestNodeThatHasNotLoadedItsStateDoesNotAnswer(t *testing.T) {
 
 func TestBrokenLineIsToldAndMadeAnew(t *testing.T) {
 	pair(t, func(t *testing.T, net *simnet.Net, a, b *node) {
-		b.ready = false
-		open := ask(a, "b", confirmation(1))
+		b.postpones = true
+		open := ask(a, "b", history())
 		synctest.Wait()
 		net.CutConnections("a", "b")
 		assert.Nil(t, <-open)
-		b.ready = true
 		require.Eventually(t, func() bool { return (<-ask(a, "b", confirmation(2))).GetConfirm().GetNonce() == 2 },
 			time.Minute, 10*time.Millisecond)
 		assert.Nil(t, <-ask(a, "nobody", confirmation(3)), "unknown nodes cannot be asked")
 		synctest.Wait()
 		assert.Empty(t, open, "told once")
+	})
+}
+
+func TestReplyThatDoesNotFitEndsTheStream(t *testing.T) {
+	pair(t, func(t *testing.T, _ *simnet.Net, a, b *node) {
+		b.postpones = true
+		var open []<-chan *lockstepv1.PeerReply
+		for range 20 {
+			open = append(open, ask(a, "b", history()))
+		}
+		time.Sleep(time.Second)
+		synctest.Wait()
+		reading := make(chan struct{})
+		a.asker.Ask("b", confirmation(1), func(*lockstepv1.PeerReply) { <-reading })
+		time.Sleep(time.Second)
+		require.Len(t, b.postponed, len(open))
+		for _, done := range b.postponed {
+			done(nil, &lockstepv1.Problem{Detail: strings.Repeat("x", 200<<10)})
+		}
+		close(reading)
+		time.Sleep(time.Second)
+		for _, replies := range open {
+			assert.Len(t, replies, 1)
+		}
 	})
 }
 
