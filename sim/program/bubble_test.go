@@ -3,6 +3,7 @@ package program
 import (
 	"fmt"
 	"os"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -17,6 +18,7 @@ func TestBubble(t *testing.T) {
 	if !is {
 		t.Skip("started by nobody: see host.Native")
 	}
+	debug.SetGCPercent(400) // time is scarcer than memory
 	synctest.Test(t, func(*testing.T) {
 		err := Run(Deps{Args: strings.Fields(args), Plan: os.Stdin, History: os.Stdout, Log: os.Stderr})
 		if err != nil {

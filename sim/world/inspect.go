@@ -3,6 +3,7 @@ package world
 import (
 	"context"
 	"maps"
+	"runtime"
 	"runtime/metrics"
 	"slices"
 	"strings"
@@ -29,6 +30,7 @@ func (w *World) standstill(ctx context.Context, d time.Duration) error {
 		if runnable[0].Value.Uint64() == 0 {
 			return nil
 		}
+		runtime.Gosched() // the runtime's own goroutines would wait for the end of the time slice
 		d = 0
 	}
 }
