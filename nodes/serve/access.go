@@ -68,7 +68,7 @@ func (s *Server) Revoked(peer transport.Peer) string {
 	if id, presented := passwordOf(peer); presented {
 		return s.unusable(list, id, peer)
 	}
-	if list == nil || len(list.Revoked) == 0 {
+	if list == nil {
 		return ""
 	}
 	by, revoked := list.Revokes(peer.Principal, peer.Serial, peer.Issued.Unix())

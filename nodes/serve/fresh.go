@@ -253,7 +253,7 @@ func (s *Server) Term() (uint64, bool) {
 
 // ReadIndex implements peerrpc.Answers. Only a node that serves as leader answers with an index.
 func (s *Server) ReadIndex(done func(index uint64, problem *lockstepv1.Problem)) {
-	if s.raft == nil || s.tracker.Current() == nil {
+	if s.tracker.Current() == nil {
 		done(0, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Detail: s.id.Node + " is not the leader"})
 		return
 	}
