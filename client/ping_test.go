@@ -1,10 +1,15 @@
 package client
 
 import (
+	"context"
+	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+
+	"lockstep/transport"
 )
 
 // Pings and searches of thousands of clients once made an overloaded leader so slow that all sessions expired.
@@ -55,5 +60,22 @@ func TestSearchDialsNobodyIfTheNodeHasAnsweredMeanwhile(t *testing.T) {
 			l.search(n, searchGoal{silent: true, heard: began})
 		}
 		assert.Equal(t, 1, l.seekTries, "false alarms do not add up")
+	})
+}
+
+func TestPingThatCannotBeSentEndsTheConnection(t *testing.T) {
+	run(t, func(t *testing.T) {
+		c := newService(t, "n1").connect(t, "c")
+		pass(time.Second)
+		l, n := searching(c)
+		full := transport.NewFrameWriter(io.Discard, smallQueue)
+		full.Fail(transport.ErrFull)
+		l.mu.Lock()
+		n.beats.channel = &channel{out: full}
+		n.detector.state = detectorPingDue
+		n.kickLocked()
+		l.mu.Unlock()
+		synctest.Wait()
+		assert.ErrorIs(t, context.Cause(n.ctx), transport.ErrFull)
 	})
 }

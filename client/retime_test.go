@@ -67,3 +67,12 @@ func TestTTLThatIsLengthenedAgainMeanwhileStays(t *testing.T) {
 		assert.Equal(t, 2*time.Minute, session.TTL())
 	})
 }
+
+// The client uses an offer before the service does, which is safe only if the TTL becomes shorter.
+func TestOfferThatIsNotShorterIsIgnored(t *testing.T) {
+	for _, offered := range []time.Duration{time.Minute, time.Hour} {
+		l := lifetime{ttl: time.Minute}
+		assert.False(t, l.retime(&lockstepv1.HeartbeatResult{OfferedTtlNs: int64(offered)}))
+		assert.Equal(t, time.Minute, l.ttl)
+	}
+}

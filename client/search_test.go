@@ -69,7 +69,7 @@ func TestCallersThatDoNotWaitAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		poller, _ := c.Connect(t)
-		_, err := c.Session(t).Lock("/job").Acquire(t.Context())
+		g, err := c.Session(t).Lock("/job").Acquire(t.Context())
 		require.NoError(t, err)
 		c.Sleep(time.Minute)
 		leader := c.Node(c.Leader())
@@ -97,5 +97,14 @@ func TestCallersThatDoNotWaitAreCounted(t *testing.T) {
 
 		c.Sleep(20 * time.Second)
 		assert.Zero(t, leader.Blocked(), "nobody tries any more")
+
+		_, err = several.TryAcquire(t.Context())
+		require.ErrorIs(t, err, client.ErrHeld)
+		require.NoError(t, g.Release(t.Context()))
+		_, err = several.TryAcquire(t.Context())
+		require.NoError(t, err)
+		x, err = poller.Explain(t.Context(), "/job", 1)
+		require.NoError(t, err)
+		assert.EqualValues(t, 1, x.Lock.Attempts.Granted)
 	})
 }

@@ -190,6 +190,16 @@ func TestHoldGrantedAtOnceCountsFromTheFirstSending(t *testing.T) {
 	})
 }
 
+func TestContextEndsWithAHoldBetweenTwoHeartbeats(t *testing.T) {
+	run(t, func(t *testing.T) {
+		session := newService(t, "n1").connect(t, "c").session(t)
+		g := acquired(t, session.Lock("/a", WithHold(100*time.Millisecond)))
+		until := g.HeldUntil()
+		<-g.Context().Done()
+		assert.Equal(t, until, mono.Now())
+	})
+}
+
 func TestHoldIsNotMovedByRetries(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
@@ -267,6 +277,31 @@ func TestAcquireReturnsOnlyWithValidity(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		synctest.Wait()
 		assert.Zero(t, s.holders("/b"))
+	})
+}
+
+func TestAcquireFailsAtOnceIfItsGrantEndsBeforeItIsValid(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1")
+		session := s.connect(t, "c").session(t)
+		s.with(func() { s.beat = func(*lockstepv1.SendHeartbeats) bool { return false } })
+		pass(7 * time.Second)
+		waiting := inBackground(t.Context(), session.Lock("/a"))
+		broken := mono.Now()
+		s.with(func() { s.endGrant(s.lock("/a").holders[0], lockstepv1.EndReason_END_REASON_BROKEN) })
+		require.ErrorIs(t, (<-waiting).err, ErrLost)
+		assert.Zero(t, mono.Since(broken))
+	})
+}
+
+func TestSessionEndsWithTheEventOfItsEnd(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1")
+		session := s.connect(t, "c").session(t)
+		synctest.Wait()
+		s.with(func() { s.expire(s.sessions[uint64(session.ID())], lockstepv1.EndReason_END_REASON_BROKEN) })
+		synctest.Wait()
+		assert.ErrorIs(t, context.Cause(session.Context()), ErrSessionExpired, "before the next heartbeat")
 	})
 }
 
