@@ -155,6 +155,19 @@ func TestNodeThatHasVotedInTheNextTermStartsNoElection(t *testing.T) {
 	})
 }
 
+func TestNodeThatHearsTheLeaderAgainStartsNoElection(t *testing.T) {
+	play(t, func(t *testing.T, c *cluster) {
+		n2 := c.nodes["n2"]
+		c.with(func() { c.delay["n1"], c.delay["n3"] = -1, 3*every/2 })
+		for !n2.View().GetMissesLeader() {
+			mono.Sleep(every / 10)
+		}
+		c.with(func() { n2.contact = mono.Now() })
+		mono.Sleep(2 * every)
+		c.expect(t, 0, 0, "n3 agrees only after n2 has heard the leader")
+	})
+}
+
 func TestNodeWithTheLongestLogStartsTheElection(t *testing.T) {
 	play(t, func(t *testing.T, c *cluster) {
 		c.with(func() { c.nodes["n3"].lastIndex = 41 })

@@ -2,11 +2,14 @@ package epoch
 
 import (
 	"bytes"
+	"encoding/binary"
+	"hash/crc32"
 	"log/slog"
 	"math/rand/v2"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
@@ -141,4 +144,23 @@ func TestDiskWithDataIsLeftAlone(t *testing.T) {
 	empty := memstore.New()
 	_, _, err = Read(raftwire.Stores{Log: empty, Stable: empty, Snapshots: empty}, engine.DefaultLimits(), quiet)
 	require.ErrorIs(t, err, ErrEmpty)
+}
+
+func TestOperatorLearnsHowLongOldHoldersStay(t *testing.T) {
+	text := Kept{Sessions: time.Minute, Leases: time.Hour}.Explain(engine.Promises{})
+	assert.Regexp(t, "Old sessions .* 1m0s after", text)
+	assert.Regexp(t, "Old leases .* 1h0m0s after", text)
+	assert.NotContains(t, Kept{}.Explain(engine.Promises{}), "keep their locks")
+}
+
+func TestEntryThatCannotBeAppliedIsAnError(t *testing.T) {
+	// The entry has a valid trailer: its index, term, type, format version and checksum.
+	data := binary.BigEndian.AppendUint64([]byte("of a later version"), 1)
+	data = binary.BigEndian.AppendUint64(data, 1)
+	data = append(data, byte(raft.LogCommand), 1)
+	data = binary.BigEndian.AppendUint32(data, crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)))
+	disk := memstore.New()
+	require.NoError(t, disk.StoreLog(&raft.Log{Index: 1, Term: 1, Data: data}))
+	_, _, err := Read(raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk}, engine.DefaultLimits(), quiet)
+	require.ErrorContains(t, err, "entry 1 of term 1 cannot be applied")
 }

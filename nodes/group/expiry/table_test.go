@@ -217,3 +217,16 @@ func TestAnotherTTLCountsFromTheLastHeartbeat(t *testing.T) {
 	require.Len(t, decisions, 1)
 	assert.True(t, decisions[0].Expire, "a client that goes by the shorter one was last heard long ago")
 }
+
+func TestHeartbeatsRenewByTheLongerTTL(t *testing.T) {
+	table := expiry.New(0, nil)
+	table.Opened(1, ttl, 0)
+	table.Retime(1, 3*ttl)
+	require.Equal(t, expiry.Fine, table.Acknowledge(1, time.Second))
+	var expired time.Duration
+	for next, ok := table.Plan(); ok; next, ok = table.Plan() {
+		table.Advance(next)
+		expired = next
+	}
+	assert.Equal(t, 3*ttl+time.Second, expired)
+}

@@ -199,6 +199,21 @@ func TestSilentSessionIsAcknowledgedOnlyAfterAlive(t *testing.T) {
 	})
 }
 
+func TestEachHeartbeatOfASilentSessionLearnsThatTheLeadershipIsOver(t *testing.T) {
+	play(t, func(t *testing.T, s *fakeRaft) {
+		s.become(2, true)
+		id, old := s.open(1), s.tracker.Current()
+		s.pass(3 * time.Second)
+		synctest.Wait()
+		s.become(3, false)
+		done := make(chan error, 1)
+		for range 10 {
+			old.Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{func(_ expiry.State, err error) { done <- err }})
+			require.ErrorIs(t, <-done, propose.ErrOver)
+		}
+	})
+}
+
 // Heartbeats of sessions that are gone, and many of one that was silent, cost their client nothing. Others need the queues.
 func TestManyHeartbeatsTakeLittleRoom(t *testing.T) {
 	play(t, func(t *testing.T, s *fakeRaft) {

@@ -94,6 +94,16 @@ func TestAnswerToAnEarlierRoundServesNoLaterRequest(t *testing.T) {
 	assert.Len(t, second.served, 1)
 }
 
+func TestHeartbeatLingersAfterTheRoundOfARead(t *testing.T) {
+	e, rounds, _ := setUp("n1", "n2", "n3")
+	var a answers
+	rounds.Confirm(true, a.done)
+	rounds.Confirm(false, a.done)
+	rounds.Answer("n2", 7, e.asked[0].nonce)
+	assert.Len(t, a.served, 1)
+	assert.Len(t, e.asked, 2, "a steady flow of heartbeats would start one round after another")
+}
+
 func TestWhoDoesNotCount(t *testing.T) {
 	e, rounds, _ := setUp("n1", "n2", "n3", "n4", "n5")
 	var a answers

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 )
 
@@ -82,5 +83,34 @@ func TestSlowerFollowerGetsTheLeadershipSoon(t *testing.T) {
 		began := mono.Now()
 		require.NoError(t, leader.raft.Transfer(t.Context(), others[1].name))
 		require.Less(t, mono.Since(began), 10*time.Millisecond)
+	})
+}
+
+func TestUnansweredAppendFails(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c *cluster) {
+		leader, follower := c.leader(), c.follower()
+		pipeline, err := leader.raft.Transport().AppendEntriesPipeline(raft.ServerID(follower.name), "")
+		require.NoError(t, err)
+		defer pipeline.Close()
+		follower.crash()
+		future, err := pipeline.AppendEntries(&raft.AppendEntriesRequest{Term: leader.raft.Term()}, &raft.AppendEntriesResponse{Success: true})
+		require.NoError(t, err)
+		require.Error(t, future.Error())
+		require.False(t, future.Response().Success, "Raft reads the response without checking the error")
+	})
+}
+
+func TestU9_ClosedPipelineResetsItsStream(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c *cluster) {
+		leader, follower := c.leader(), c.follower()
+		pass(time.Second)
+		usual := follower.peers.Stats().Streams
+		pipeline, err := leader.raft.Transport().AppendEntriesPipeline(raft.ServerID(follower.name), "")
+		require.NoError(t, err)
+		pass(time.Second)
+		require.Equal(t, usual+1, follower.peers.Stats().Streams)
+		require.NoError(t, pipeline.Close())
+		pass(time.Second)
+		require.Equal(t, usual, follower.peers.Stats().Streams)
 	})
 }

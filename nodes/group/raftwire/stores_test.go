@@ -147,6 +147,13 @@ func TestU8_NoStoreErrorReachesRaft(t *testing.T) {
 	}
 }
 
+// The advice for a damaged entry is to replace the disk. A read may fail for other reasons.
+func TestU8_FailedReadHaltsWithItsError(t *testing.T) {
+	h := newHalts()
+	s := newLogStore(&brokenLog{get: fails}, testGuard(h))
+	mustHalt(t, h, errDisk.Error(), func() { s.GetLog(1, new(raft.Log)) })
+}
+
 func TestU5_AStalledWriteHaltsAfterItsDeadline(t *testing.T) {
 	for name, run := range map[string]func(g *guard, stall func() error){
 		"append": func(g *guard, stall func() error) {

@@ -41,7 +41,10 @@ func TestEachEventIsFreeOnce(t *testing.T) {
 
 func TestPrincipalsWithoutStreamsAreForgotten(t *testing.T) {
 	p := newWorkLimiter()
+	returns := p.enter("returns")
+	p.leave(returns)
 	stays := p.enter("stays")
+	assert.Same(t, returns, p.enter("returns"), "while there is room, a principal cannot lose its debt by reconnecting")
 	for i := range 3 * pruneThreshold {
 		p.leave(p.enter(string(rune(i))))
 	}

@@ -396,3 +396,24 @@ func TestManyWatchesGetEventsInSmallParts(t *testing.T) {
 		left -= len(part)
 	}
 }
+
+// buggy is a source of listings that panics.
+type buggy struct{}
+
+func (buggy) Locked(func(*engine.Engine)) { panic("a bug") }
+
+func TestPanicIsReportedAndEndsTheStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hub, err := watch.New(watch.DefaultConfig())
+		require.NoError(t, err)
+		var reported any
+		c := connectAs(t, hub, watch.Deps{
+			Operator: func() bool { return false }, Recovered: func() bool { return true }, ACL: func() *rights.List { return nil },
+			Source: buggy{}, Clock: clockwork.NewRealClock(), Bug: func(bug any) { reported = bug },
+		})
+		c.start(&lockstepv1.StartWatch{Watch: 1, Prefix: "/", WithListing: true})
+		synctest.Wait()
+		assert.Equal(t, "a bug", reported)
+		assert.True(t, c.reset)
+	})
+}

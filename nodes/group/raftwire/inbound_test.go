@@ -1,0 +1,34 @@
+package raftwire
+
+import (
+	"io"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/transport"
+)
+
+// timeless is a stream that ignores its read deadline.
+type timeless struct{ transport.Stream }
+
+func (timeless) SetReadDeadline(time.Time) error { return nil }
+
+func TestSnapshotOnABrokenStreamIsNeitherCompleteNorMalformed(t *testing.T) {
+	for _, left := range []int64{0, 1} {
+		_, err := io.ReadAll(&chunks{
+			t: &Transport{clock: clockwork.NewFakeClock()}, stream: timeless{}, left: left,
+			frames: transport.NewFrameReader(iotest.ErrReader(transport.ErrReset), transport.MaxFrame),
+		})
+		require.ErrorIs(t, err, transport.ErrReset, "%d bytes are left", left)
+	}
+}
+
+// Open registers the handlers of streams before it starts Raft.
+func TestRequestMayArriveBeforeRaftRuns(t *testing.T) {
+	starting := &Transport{dispatcher: new(dispatcher)}
+	require.NoError(t, starting.possible("n2", 7))
+}
