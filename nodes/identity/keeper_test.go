@@ -255,6 +255,8 @@ func TestOldCopyIsFoundHoweverOftenItIsStarted(t *testing.T) {
 	_, refused = meet(n2, process)
 	require.NotNil(t, refused, "it uses no connection until it halts")
 	require.False(t, process.Ready())
+	process.Proceed()
+	require.Empty(t, process.halted, "its introduction must still reach the node that reports the copy")
 	process.clock.Advance(haltDelay)
 	process.Proceed()
 	assert.Contains(t, process.halted, "a process has run on the disk that the copy does not know of")
@@ -375,4 +377,44 @@ func TestLateIntroductionOfThePreviousProcessIsNoSplitBrain(t *testing.T) {
 	meet(n1, start(t, "n3", n3.disk))
 	require.NotNil(t, n1.Admit("n3", late))
 	require.Empty(t, n1.deps.SplitBrain.Findings())
+}
+
+// agreeing returns a node that has committed its disk to a new cluster, while the two others have not. It calls changed like Deps.Changed.
+func agreeing(t *testing.T, changed func()) *process {
+	t.Helper()
+	n1 := start(t, "n1", nil)
+	n1.deps.Changed = changed
+	meet(n1, start(t, "n2", nil))
+	meet(n1, start(t, "n3", nil))
+	require.Contains(t, n1.NotReadyReason(), "waits for n2, n3 to agree")
+	return n1
+}
+
+func TestNodeThatAgreesTellsTheOthersAtOnce(t *testing.T) {
+	changes := 0
+	agreeing(t, func() { changes++ })
+	assert.Equal(t, 1, changes)
+}
+
+func TestOnlyAFoundingMemberCompletesTheFormation(t *testing.T) {
+	n1 := agreeing(t, func() {})
+	intro := start(t, "n9", nil).Introduce("n1")
+	intro.ClusterId, intro.Forming = n1.record.Cluster, false
+	assert.NotNil(t, n1.Admit("n9", intro))
+	assert.Empty(t, n1.disk.members)
+	assert.False(t, n1.Ready())
+}
+
+// The leader may lose the change, and then the cluster needs this disk.
+func TestUncommittedRemovalDoesNotCondemnADisk(t *testing.T) {
+	n1, _, n3 := formed(t)
+	n1.disk.append(2, n1.disk.members[:2]...)
+	n1.disk.undecided = true
+	assert.Nil(t, n3.Admit("n1", n1.Introduce("n3")))
+}
+
+func TestNodesWithDifferentMembersShowBothLists(t *testing.T) {
+	n1, intro := start(t, "n1", nil), start(t, "n2", nil).Introduce("n1")
+	intro.Members = intro.GetMembers()[:2]
+	assert.Contains(t, n1.Admit("n2", intro).GetDetail(), "n1 has n1=n1:1,n2=n2:1,n3=n3:1, n2 has n1=n1:1,n2=n2:1;")
 }
