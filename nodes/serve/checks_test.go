@@ -179,3 +179,13 @@ func TestSecretsAreBounded(t *testing.T) {
 	assert.Empty(t, wrong(frame(maxSecret)))
 	assert.NotEmpty(t, wrong(frame(maxSecret+1)))
 }
+
+// Rights are checked for the path of a request, and an empty one would skip that check.
+func TestEmptyPrefixIsTheRoot(t *testing.T) {
+	assert.Equal(t, "/", Path(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{}}}))
+}
+
+func TestHolderOfALeaseIsNotToldToMakeUpASecret(t *testing.T) {
+	release := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{}}}
+	assert.Contains(t, checkLease(release), "send the one used to acquire the lease")
+}

@@ -29,3 +29,11 @@ func TestCallerThatReadsNoEventsIsCutOff(t *testing.T) {
 	in.drop()
 	assert.Zero(t, shares.Usage(share.Answers).Used)
 }
+
+func TestIgnoredEventsTakeNoRoom(t *testing.T) {
+	shares, in := share.New(share.DefaultLimits(), nobody), newInbox(transport.Peer{Principal: "p"})
+	in.onResize = unread(shares.Enter("p"))
+	(&Caller{inbox: in}).IgnoreEvents()
+	require.NoError(t, in.TryEnqueueMessage(&lockstepv1.NodeFrame{Session: 1}))
+	assert.Zero(t, shares.Usage(share.Answers).Used)
+}

@@ -82,6 +82,26 @@ func TestAnswersThatNobodyAwaitsCostNothing(t *testing.T) {
 	})
 }
 
+// A large read waits for its principal's share before it costs the cluster anything. If it then fails, it is free.
+func TestLargeReadsThatFailWaitButCostNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stream := paced(t)
+		read := func() (waited time.Duration) {
+			q, began := stream(t.Context()), mono.Now()
+			q.server.raft, q.server.cluster, q.server.tracker = &electing{}, member{}, new(leadership.Tracker)
+			q.row = &row{cost: large, consistency: rightsKnown} // this node does not know them
+			q.read()
+			return mono.Since(began)
+		}
+		account := stream(t.Context()).conn.account
+		for range 5 {
+			account.SettleWork(50*time.Millisecond, 0, mono.Now())
+		}
+		assert.Positive(t, read())
+		assert.Zero(t, read())
+	})
+}
+
 // A client opens and ends sessions for years on one connection.
 func TestConnectionForgetsSessionsThatAreGone(t *testing.T) {
 	r, err := replica.New(engine.DefaultConfig(1), slog.New(slog.DiscardHandler), func(reason string) { t.Fatal(reason) })

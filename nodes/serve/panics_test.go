@@ -21,6 +21,8 @@ func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 		id: Identity{Node: "n1"}, logger: slog.New(slog.DiscardHandler), largeSlots: share.NewFairSemaphore(1), operators: everybody{},
 	}
 	server.clocks.Mono = clockwork.NewFakeClock()
+	var reported []string
+	server.bug = func(what string) { reported = append(reported, what) }
 	account := share.New(share.DefaultLimits(), nobody).Enter("p")
 	c := server.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(out, maxUnsentBytes)})
 	defer c.out.end(io.ErrClosedPipe)
@@ -33,6 +35,7 @@ func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 		assert.Equal(t, lockstepv1.Code_CODE_INVALID, answer.GetProblem().GetCode())
 		assert.Contains(t, answer.GetProblem().GetDetail(), "n1 cannot answer this request because of a bug")
 		assert.Equal(t, id, server.Bugs())
+		assert.Len(t, reported, int(id), "other tests and the simulator learn of panics in this way")
 	}
 	buggy := &row{check: func(*lockstepv1.ClientFrame) string { panic("a bug") }, answer: func(*request) { panic("a bug") }}
 	assert.False(t, (&request{Caller: c, id: 1, row: buggy}).precheck())

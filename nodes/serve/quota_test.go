@@ -3,9 +3,16 @@ package serve
 import (
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine/rights"
+	"lockstep/nodes/share"
+	"lockstep/transport"
+	"lockstep/transport/clocks"
 )
 
 func TestQuotaKeepsADebtLargerThanItsBucket(t *testing.T) {
@@ -20,4 +27,18 @@ func TestQuotaKeepsADebtLargerThanItsBucket(t *testing.T) {
 	assert.LessOrEqual(t, len(m.buckets), pruneBucketsAt, "full buckets are dropped")
 	assert.Equal(t, 2*time.Second, m.take("p", 10, 1, 1, now), "a debt is not")
 	assert.Equal(t, 200*time.Millisecond, m.take("p", 100, 1, 1, now), "a new quota applies at once")
+}
+
+func TestRequestsThatAGatewayRefusesCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, in := &Server{clocks: clocks.Steady(), operators: noOperator{}}, newInbox(transport.Peer{Principal: "p"})
+		s.acl.Store(&knownACL{List: rights.List{Quotas: []rights.Quota{{Principal: "p", Requests: 10}}}})
+		c := s.newCaller(&conn{key: connKey{principal: "p"}, account: share.New(share.DefaultLimits(), nobody).Enter("p")}, in)
+		c.inbox = in
+		for range 10 {
+			assert.NoError(t, c.Charge())
+		}
+		assert.Equal(t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, ProblemOf(c.Charge()).GetCode())
+		assert.EqualValues(t, 11, s.Requests())
+	})
 }

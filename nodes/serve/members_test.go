@@ -1,0 +1,23 @@
+package serve
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/group/raftwire"
+)
+
+func TestFailedChangeOfMembersSaysWhetherItMayTakeEffect(t *testing.T) {
+	s := &Server{raft: &electing{}, cluster: member{}}
+	for err, code := range map[error]lockstepv1.Code{
+		raftwire.ErrNotLeader:        lockstepv1.Code_CODE_NO_LEADER,
+		raftwire.ErrStopped:          lockstepv1.Code_CODE_NO_LEADER,
+		raftwire.ErrUnknownOutcome:   lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
+		errors.New("no such member"): lockstepv1.Code_CODE_MEMBERSHIP,
+	} {
+		assert.Equal(t, code, s.membershipProblem(err).GetCode(), err)
+	}
+}

@@ -1,0 +1,77 @@
+package serve
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/peers"
+	"lockstep/nodes/share"
+	"lockstep/transport"
+	"lockstep/transport/clocks"
+)
+
+// unreachable is a network on which no stream can be opened.
+type unreachable struct{ Peers }
+
+func (unreachable) Open(context.Context, string, lockstepv1.Hello_Kind, transport.Purpose, *lockstepv1.Hello) (*peers.Outbound, error) {
+	return nil, transport.ErrLost
+}
+
+func TestRelayThatCannotBeOpenedCostsNothing(t *testing.T) {
+	s := &Server{raft: &electing{leader: "n2"}, cluster: member{}, peers: unreachable{}}
+	shares := share.New(share.DefaultLimits(), nobody)
+	_, problem := s.openRelay(t.Context(), &conn{account: shares.Enter("p")}, transport.PurposeOps)
+	assert.Contains(t, problem.GetDetail(), "cannot reach the leader n2")
+	assert.Zero(t, shares.Usage(share.Relays).Used)
+}
+
+// resettable is a stream that records its reset.
+type resettable struct {
+	transport.Stream
+	reset bool
+}
+
+func (r *resettable) Reset() { r.reset = true }
+
+func TestRelayEndsOnlyWhenAnotherNodeLeads(t *testing.T) {
+	for leader, ends := range map[string]bool{"": false, "n2": false, "n3": true} {
+		for name, notice := range map[string]func(*Caller){
+			"a change of leadership": func(c *Caller) { c.server.LeadershipChanged() },
+			"a request":              func(c *Caller) { c.forward(t.Context(), []byte("x")) },
+		} {
+			stream := new(resettable)
+			r := &relay{node: "n2", out: &peers.Outbound{Stream: stream}, writer: transport.NewFrameWriter(io.Discard, relayBytes)}
+			s := &Server{raft: &electing{leader: leader}, relays: map[*relay]struct{}{r: {}}, changed: make(chan struct{})}
+			notice(&Caller{server: s, relay: r, conn: &conn{account: share.New(share.DefaultLimits(), nobody).Enter("p")}})
+			assert.Equal(t, ends, stream.reset, "after %s, with the leader %q", name, leader)
+			r.close()
+		}
+	}
+}
+
+// A relayed stream cannot wait for room, and its client must learn that it has to repeat the heartbeat.
+func TestRelayedHeartbeatWithoutRoomIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var sent bytes.Buffer
+		s, account := &Server{raft: &electing{}, clocks: clocks.Steady()}, share.New(share.DefaultLimits(), nobody).Enter("p")
+		c := s.newCaller(&conn{account: account, relay: true}, piped{transport.NewFrameWriter(&sent, maxUnsentBytes)})
+		defer c.out.end(io.ErrClosedPipe)
+		for range cap(c.reads) {
+			c.reads <- struct{}{}
+		}
+		heartbeats(requestOf(t, c, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SendHeartbeats{
+			SendHeartbeats: &lockstepv1.SendHeartbeats{Heartbeats: []*lockstepv1.Heartbeat{{Session: 1, Incarnation: 1}}},
+		}}))
+		synctest.Wait()
+		answer := new(lockstepv1.NodeFrame)
+		require.NoError(t, transport.ReadMessage(transport.NewFrameReader(&sent, transport.MaxFrame), answer))
+		assert.Equal(t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, answer.GetProblem().GetCode())
+	})
+}
