@@ -277,3 +277,29 @@ func TestEagerFramesKeepTheirOrderAndNeverBlock(t *testing.T) {
 		require.EqualValues(t, len(want)-100, w.next().value+w.next().value)
 	})
 }
+
+func TestSecondResetDoesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire(t)
+		before := w.streamCredit.left
+		s := w.open(transport.PurposeOps)
+		s.Reset()
+		s.Reset()
+		require.Equal(t, before, w.streamCredit.left, "the peer ends a connection that opens more streams than it has offered")
+	})
+}
+
+func TestCloseWakesAcceptStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire(t)
+		go func() {
+			synctest.Wait()
+			w.Close("enough")
+		}()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := w.AcceptStream(ctx)
+		require.ErrorIs(t, err, transport.ErrClosed)
+		require.NoError(t, ctx.Err())
+	})
+}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
+
+	"lockstep/transport/secure"
 )
 
 func TestFloodsOfUselessFramesEndTheConnection(t *testing.T) {
@@ -28,6 +30,27 @@ func TestFloodsOfUselessFramesEndTheConnection(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestPingsPayForTheirAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire(t)
+		w.say(slices.Repeat([]header{{kind: kindPing}}, (freeOverhead+maxOverhead)/answerOverhead+1)...)
+		require.ErrorIs(t, context.Cause(w.ctx), errFlood)
+	})
+}
+
+// A closed connection discards frames without looking at their credit.
+func TestFloodAfterCloseEndsTheSocket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire(t)
+		w.network.allowOverhead("alice", maxOverhead)
+		require.NoError(t, w.Close("enough"))
+		w.say(opening(2)...)
+		require.NotEmpty(t, w.network.all())
+		w.say(opening(freeOverhead)...)
+		require.Empty(t, w.network.all())
+	})
 }
 
 func TestOverheadIsOfOnePrincipalAndOneStep(t *testing.T) {
@@ -132,4 +155,13 @@ func TestTLSMayNotHoardAfterTheHandshake(t *testing.T) {
 	require.NoError(t, read(2000, 1, 0), "small records pass")
 	require.ErrorContains(t, read(1, 1, maxHandshake), "too large")
 	require.ErrorContains(t, read(2000, 1, 27), "too many", "a key update before each byte")
+}
+
+func TestHealthChecksBeginNoHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		far.Close()
+		_, err := arrive(t.Context(), secure.Fixed(nil), newSocket(near))
+		require.ErrorIs(t, err, io.EOF)
+	})
 }

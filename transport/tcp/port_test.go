@@ -119,6 +119,43 @@ func TestPortBoundsItsSockets(t *testing.T) {
 	})
 }
 
+func TestPortClosesRefusedConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		listener, _ := echoPort(t, tcp.PortConfig{})
+		near := listener.dial()
+		go func() { _, _ = io.Copy(io.Discard, near) }()
+		require.NoError(t, near.SetWriteDeadline(clockwork.NewRealClock().Now().Add(secure.AuthTimeout/2)))
+		_, err := near.Write(make([]byte, 1<<20))
+		require.ErrorIs(t, err, io.ErrClosedPipe)
+	})
+}
+
+// TLS reports the certificate of a peer even if the peer then fails to prove that it has the key.
+func TestPortRefusesACertificateWithoutItsKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		home, listener := certstest.New(t), make(pipes)
+		defer listener.Close()
+		go tcp.ServePort(listener, tcp.PortConfig{MaxSockets: 2, HandshakeTimeout: time.Second}, tcp.PortDeps{
+			Auth: secure.Fixed(home.Node(t, "n1")), Clock: clockwork.NewRealClock(),
+			Serve: func(v *secure.GatewayConn) {
+				defer v.Close()
+				peer, _ := v.CertificatePeer()
+				t.Errorf("the port serves %q", peer.Principal)
+			},
+		})
+		alice, mallory := home.Client(t, "alice").ClientTLS("any"), home.Client(t, "mallory").ClientTLS("any")
+		stolen, err := alice.GetClientCertificate(nil)
+		require.NoError(t, err)
+		own, err := mallory.GetClientCertificate(nil)
+		require.NoError(t, err)
+		mallory.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			return &tls.Certificate{Certificate: stolen.Certificate, PrivateKey: own.PrivateKey}, nil
+		}
+		_, _ = io.ReadAll(tls.Client(listener.dial(), mallory))
+		synctest.Wait()
+	})
+}
+
 func TestOnlyTrustedProxiesNameTheirClients(t *testing.T) {
 	const v1, v2 = "PROXY TCP4 192.0.2.7 10.0.0.2 5 6\r\n", "\r\n\r\n\x00\r\nQUIT\n"
 	networks := func(text string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(text)} }
