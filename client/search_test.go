@@ -71,10 +71,10 @@ func TestCallersThatDoNotWaitAreCounted(t *testing.T) {
 		poller, _ := c.Connect(t)
 		g, err := c.Session(t).Lock("/job").Acquire(t.Context())
 		require.NoError(t, err)
-		c.Sleep(time.Minute)
+		several := c.Session(t).Locks([]client.LockRequest{{Path: "/free", Mode: client.ModeShared}, {Path: "/job", Mode: client.ModeShared}})
+		c.Sleep(time.Minute) // the clients move to the leader, which would count a repeated request again
 		leader := c.Node(c.Leader())
 		assert.Zero(t, leader.Blocked())
-		several := c.Session(t).Locks([]client.LockRequest{{Path: "/free", Mode: client.ModeShared}, {Path: "/job", Mode: client.ModeShared}})
 		for range 10 {
 			_, err = several.TryAcquire(t.Context())
 			require.ErrorIs(t, err, client.ErrHeld)
