@@ -108,6 +108,7 @@ func Draw(seed uint64, limits Limits) Plan {
 		d.faults(random.New(seed, random.DrawFaults, 0))
 	}
 	d.rushes(random.New(seed, random.DrawWorkload, 14))
+	d.loneClient(random.New(seed, random.DrawWorkload, 15))
 	d.directed(random.New(seed, random.DrawDirected, 0))
 	d.mildFaults(random.New(seed, random.DrawFaults, 1))
 	d.postpone(d.setUpTime() - time.Second)

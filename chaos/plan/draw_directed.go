@@ -46,10 +46,10 @@ func (d *drawing) directed(r *rand.Rand) {
 
 func directedText(file string) string { return string(must(directed.ReadFile("directed/" + file))) }
 
-// must panics on an error. The directed plans are embedded, so each error is a bug.
+// must panics on an error. The texts of plans are part of the program, so each error is a bug.
 func must[T any](value T, err error) T {
 	if err != nil {
-		panic(fmt.Sprintf("plan: the directed plans: %v", err))
+		panic(fmt.Sprintf("plan: a built-in plan: %v", err))
 	}
 	return value
 }

@@ -43,28 +43,43 @@ func (d *drawing) faults(r *rand.Rand) {
 	d.plan.Faults = all
 }
 
-// mildFaults appends a phase to half of all plans, in which many requests fail or overtake each other, and no process dies. A crash
+// mildFaults appends a phase to two plans in three, in which many requests fail or overtake each other, and no process dies. A crash
 // would erase what an error path has left behind, before LIVE and the census can see it.
 func (d *drawing) mildFaults(r *rand.Rand) {
 	const length = 8 * time.Second
-	if !d.limits.allowExtras() || d.limits.Duration > 0 || random.OneIn(r, 2) {
+	if !d.limits.allowExtras() || d.limits.Duration > 0 || random.OneIn(r, 3) {
 		return
 	}
 	s := &d.plan.Settings
+	stall := logTime(r, 30*time.Millisecond, 3*time.Second)
 	for _, what := range []string{
-		fmt.Sprintf("stall-streams share=%d%% by=%v", logInt(r, 3, 30), logTime(r, 30*time.Millisecond, 300*time.Millisecond)),
+		fmt.Sprintf("stall-streams share=%d%% by=%v", min(30, 8*time.Second/stall), stall),
 		fmt.Sprintf("reset-streams share=%d%%", logInt(r, 1, 4)),
 		fmt.Sprintf("drop-connections every=%v", logTime(r, 20*time.Millisecond, 300*time.Millisecond)),
 		fmt.Sprintf("partition shape=flap who=follower every=%v", s.HeartbeatTimeout/2),
-		"failed-transfer",
 		"full-shares",
 	} {
-		text := fmt.Sprintf("plan 2\nseed 1\nfault %d at=%v for=%v %s\n", len(d.plan.Faults)+1, s.Duration, length-time.Millisecond, what)
-		if faults := must(Parse(text)).Faults; r.IntN(5) < 2 && possible(faults, d.plan.Cluster()) {
-			d.plan.Faults = append(d.plan.Faults, faults...)
+		if r.IntN(5) < 2 {
+			d.addFault(s.Duration, length-time.Millisecond, what)
 		}
 	}
+	if random.OneIn(r, 2) { // silent sessions return, or expire, while Raft refuses entries
+		silence := min(s.TTL/2, 2*time.Second)
+		d.addFault(s.Duration, silence, "clients-cut-off")
+		d.addFault(s.Duration+silence, 3*time.Second, "failed-transfer")
+	}
 	s.Duration += length
+}
+
+// addFault adds the fault that a plan calls what, if it is possible in the cluster.
+func (d *drawing) addFault(at, length time.Duration, what string) {
+	text := fmt.Sprintf("plan 2\nseed 1\nfault %d at=%v for=%v %s\n", len(d.plan.Faults)+1, at, length, what)
+	for _, client := range d.plan.Clients() { // the fault may name one
+		text += "worker " + client + "/w1\n"
+	}
+	if faults := must(Parse(text)).Faults; possible(faults, d.plan.Cluster()) {
+		d.plan.Faults = append(d.plan.Faults, faults...)
+	}
 }
 
 // setUpTime returns how long clients may need for their first grants. Each first sets the rules of each namespace.

@@ -19,8 +19,7 @@ const (
 // find a gateway between a request and its answer.
 func (d *drawing) rushes(r *rand.Rand) {
 	l, s := d.limits, d.plan.Settings
-	narrow := l.Leases == Off || len(l.Habits) > 0 || l.MaxRate > 0
-	if narrow || l.Scene != SceneMixed || !l.Can.Has(directedNeed) || !random.OneIn(r, rushesOneIn) {
+	if !l.allowMoreWorkers() || !random.OneIn(r, rushesOneIn) {
 		return
 	}
 	step := Step{Think: 1500 * time.Millisecond, Do: &Rush{Redis: random.Between(r, 6, 10), HTTP: random.Between(r, 4, 6)}}

@@ -9,7 +9,7 @@ import (
 
 // serving adds workers for rules of nodes and clients that other workers seldom meet. Most are in one seed of three.
 func (d *drawing) serving(r *rand.Rand) {
-	if d.limits.Leases == Off || len(d.limits.Habits) > 0 || d.limits.MaxRate > 0 || !d.limits.Can.Has(directedNeed) {
+	if !d.limits.allowMoreWorkers() {
 		return
 	}
 	for _, add := range []func(*rand.Rand){d.followerReads, d.brokenGrants, d.timedHolds, d.thief, d.cachedChanges} {
@@ -19,6 +19,41 @@ func (d *drawing) serving(r *rand.Rand) {
 	}
 	if !random.OneIn(r, 3) {
 		d.deserter(r)
+	}
+	d.plan.Settings.Impatient = random.OneIn(r, 2)
+}
+
+// allowMoreWorkers reports whether the limits leave the workload to the seed.
+func (l Limits) allowMoreWorkers() bool {
+	narrow := l.Leases == Off || len(l.Habits) > 0 || l.MaxRate > 0
+	return !narrow && l.Scene == SceneMixed && l.Can.Has(directedNeed)
+}
+
+// loneClient adds a client that only reads, and cuts it off twice. In a busy client, other calls repair much that an outage has broken.
+func (d *drawing) loneClient(r *rand.Rand) {
+	const path, outage = "/seldom", 6 * time.Second
+	if !d.limits.allowMoreWorkers() || d.limits.MaxClients > 0 || !random.OneIn(r, 3) {
+		return
+	}
+	s, clients := &d.plan.Settings, len(d.plan.Clients())+1
+	read := &Read{Path: path}
+	if random.OneIn(r, 2) {
+		s.Impatient = true
+		s.CoreClients = clients
+	} else {
+		read.Cache = 300 * time.Millisecond
+		s.WatchEvents = min(s.WatchEvents, 16)
+		write := withDefaults(new(Acquire))
+		write.Path, write.Writes = path, WritesToStay
+		d.plan.Workers = append(d.plan.Workers, Worker{Client: "c1", Name: "w57", Steps: []Step{{Think: outage, Do: write}}})
+	}
+	lone := named("c", clients)
+	d.plan.Workers = append(d.plan.Workers, Worker{Client: lone, Name: "w1", Steps: []Step{{Think: 200 * time.Millisecond, Do: read}}})
+	if len(d.plan.Faults) == 0 || len(d.limits.Kinds) > 0 || s.Duration <= firstFault+2*outage {
+		return
+	}
+	for _, at := range []time.Duration{firstFault, s.Duration - outage} {
+		d.addFault(at, outage, "client-cut-off client="+lone)
 	}
 }
 
@@ -36,6 +71,7 @@ func (d *drawing) followerReads(r *rand.Rand) {
 	d.plan.Settings.NearestReads = true
 	read := func(bound time.Duration) Action { return &Read{Path: guarded, Stale: logTime(r, bound/10, bound)} }
 	d.addLoop(r, "w60", 400*time.Millisecond, read(50*time.Millisecond), read(200*time.Millisecond), read(3*time.Second))
+	d.addLoop(r, "w56", 500*time.Millisecond, &Read{Path: guarded, Stale: Forever})
 	acquires := Actions[*Acquire](d.plan)
 	for _, client := range d.plan.Clients() {
 		if len(acquires) > 0 {

@@ -40,6 +40,8 @@ type Settings struct {
 	NearestReads bool
 	// HangUp makes the kernel close the TCP connections of a process that ends. Otherwise they stay half open, as after a power cut.
 	HangUp bool
+	// Impatient gives all reads a timeout. Some reads, and some extensions and releases of leases, give up within a few round trips.
+	Impatient bool
 	// Tour lets each kind of caller ask for locks through each node of the core, after the healing. Only the simulator does that.
 	Tour bool
 	// Latency is the one-way delay, and Jitter the largest random addition. Bandwidth is in bytes a

@@ -48,6 +48,7 @@ func (s *Settings) commonFields() []field.Field {
 		field.OneOf("transport", &s.Transport, transports, Plain),
 		field.Yes("nearest-reads", &s.NearestReads),
 		field.Yes("hang-up", &s.HangUp),
+		field.Yes("impatient", &s.Impatient),
 		field.Yes("tour", &s.Tour),
 		field.Duration("latency", &s.Latency, 0, 2*sec, ms),
 		field.Duration("jitter", &s.Jitter, 0, 2*sec, 0),

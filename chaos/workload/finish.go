@@ -33,6 +33,16 @@ func (w *worker) finish(ctx context.Context) {
 	w.unwatchAll()
 }
 
+// readAgain repeats each read of a value until it succeeds. It leaves out those that a healthy cluster may refuse for long: a guard
+// needs its lock, and a bound of staleness may be shorter than a round trip.
+func (w *worker) readAgain(ctx context.Context) {
+	for _, s := range w.spec.Steps {
+		if a, is := s.Do.(*plan.Read); is && a.Guard == 0 && a.Stale == 0 {
+			w.insist(ctx, a)
+		}
+	}
+}
+
 // probe acquires and releases each lock of the worker's steps once, in a new session, and retries
 // until it succeeds. Every watcher must see these grants.
 func (w *worker) probe(ctx context.Context) {

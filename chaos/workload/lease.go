@@ -188,7 +188,7 @@ func (w *worker) acquireLease(ctx context.Context, t *leaseUse, timeout time.Dur
 }
 
 func (w *worker) extendLease(ctx context.Context, t leaseUse, ttl time.Duration) {
-	ctx, cancel := w.within(ctx, leaseTimeout)
+	ctx, cancel := w.withPatience(ctx, leaseTimeout)
 	defer cancel()
 	c := t.about(history.OpExtendLease)
 	c.Hold = ttl
@@ -201,7 +201,7 @@ func (w *worker) extendLease(ctx context.Context, t leaseUse, ttl time.Duration)
 }
 
 func (w *worker) releaseLease(ctx context.Context, t leaseUse) {
-	ctx, cancel := w.within(ctx, leaseTimeout)
+	ctx, cancel := w.withPatience(ctx, leaseTimeout)
 	defer cancel()
 	op := w.call(t.about(history.OpReleaseLease))
 	w.concluded(op, history.OpReleaseLease, t.handle.Release(ctx))

@@ -31,15 +31,17 @@ type Config struct {
 	Resume bool
 }
 
-// Deps are the dependencies of a process; all but HTTP, Redis, Visits, Idle and IdleSession are required.
+// Deps are the dependencies of a process; all but HTTP, Redis, Rushes, Serves, Tours, Idle and IdleSession are required.
 type Deps struct {
 	// Open creates the process's client. After a failure it is called again, with a pause.
 	// The client of a tour may dial only one node. Otherwise only is empty.
 	Open func(ctx context.Context, only string) (*client.Client, error)
 	// Rushes, if not nil, is called just before a rush of callers goes to a node. It returns false to turn that node down.
 	Rushes func(node string) bool
-	// Visits reports whether a node is part of the process's tour. It is called after the healing, and its answer may change.
-	Visits func(node string) bool
+	// Serves reports whether a node is healed and reaches the leader, which may change. Tours reports whether this process makes the tour.
+	// Both wait for the healing.
+	Serves func(node string) bool
+	Tours  func() bool
 	// HTTP connects to the HTTP API of a node, for "http/1.1" or "h2". Without it, leases use the client, and HTTP sessions do nothing.
 	HTTP func(ctx context.Context, node, protocol string) (net.Conn, error)
 	// Principal is the process's name for the nodes, and Now returns the true time. Only HTTP needs them.

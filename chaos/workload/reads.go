@@ -11,6 +11,8 @@ import (
 
 // list reads a complete listing. Each page is a separate operation.
 func (w *worker) list(ctx context.Context, a *plan.List) bool {
+	ctx, cancel := w.withPatience(ctx, 0)
+	defer cancel()
 	var options []client.ReadOption
 	if a.Stale != 0 {
 		options = append(options, client.ReadStale(a.Stale))

@@ -8,6 +8,7 @@ import (
 	"net"
 	"strconv"
 	"strings"
+	"time"
 
 	"lockstep/linearizability/history"
 )
@@ -68,6 +69,24 @@ func (r *redisClient) do(ctx context.Context, op uint64, options redisOptions, c
 		r.hangUp(node)
 	}
 	return replies, err
+}
+
+// awaitReplies uses each connection to a healed node until it answers a read, or ends. r may be nil.
+func (r *redisClient) awaitReplies(ctx context.Context) {
+	if r == nil || r.deps.Serves == nil {
+		return
+	}
+	for i, node := range r.nodes {
+		r.next = i
+		for r.conns[node] != nil && r.deps.Serves(node) {
+			attempt, cancel := r.within(ctx, leaseTimeout)
+			replies, err := r.do(attempt, 0 /* op */, redisOptions{}, []string{"GET", "nothing"})
+			cancel()
+			if err != nil || replies[0].Failure() == "" || !r.sleep(ctx, time.Second) {
+				break
+			}
+		}
+	}
 }
 
 func (r *redisClient) hangUp(node string) {

@@ -52,7 +52,8 @@ func (w *worker) rush(ctx context.Context, a *plan.Rush) bool {
 func (w *worker) redisCaller(of int) plan.Action {
 	if w.draw(4) == 0 {
 		return &plan.Keys{
-			First: firstRushKey, Count: 1 + w.draw(2), TTL: time.Second, Wait: 200 * time.Millisecond, Timeout: w.patience(), Times: 1,
+			First: firstRushKey, Count: 1 + w.draw(2), TTL: time.Second, Wait: 200 * time.Millisecond, Times: 1,
+			Timeout: w.patience(rushTimeout),
 		}
 	}
 	forms := []plan.Form{plan.Pipeline, plan.Pipeline, plan.Script, plan.Transaction}
@@ -67,18 +68,6 @@ func (w *worker) httpCaller() plan.Action {
 	}
 	return &plan.Lease{
 		Locks: exclusive(path), TTL: time.Second, Wait: wait, Keep: keep, Extend: time.Duration(w.draw(3)) * time.Second,
-		Timeout: w.patience(), HTTP: true, IdempotencyKeys: w.draw(4) == 0, NoSecret: w.draw(2) == 0,
+		Timeout: w.patience(rushTimeout), HTTP: true, IdempotencyKeys: w.draw(4) == 0, NoSecret: w.draw(2) == 0,
 	}
-}
-
-// patience draws a timeout. Some callers hang up within a few round trips.
-func (w *worker) patience() time.Duration {
-	if w.draw(4) > 0 {
-		return rushTimeout
-	}
-	return w.fewTrips()
-}
-
-func (p *process) fewTrips() time.Duration {
-	return time.Millisecond + p.cfg.Plan.Settings.Latency*time.Duration(1+p.draw(16))
 }

@@ -12,7 +12,7 @@ import (
 // tour shows that each kind of caller gets free locks through each healed node. It retries for as long as ctx lasts, so LIVE reports a
 // failure. It visits one node after the other, with a client that knows no other.
 func (p *process) tour(ctx context.Context) {
-	if !p.cfg.Plan.Settings.Tour || p.deps.Visits == nil {
+	if !p.cfg.Plan.Settings.Tour || p.deps.Tours == nil || ctx.Err() != nil || !p.deps.Tours() {
 		return
 	}
 	deps := p.deps
@@ -20,13 +20,13 @@ func (p *process) tour(ctx context.Context) {
 	deps.Rand = rand.New(rand.NewPCG(p.cfg.Plan.Seed, 0))
 	first, hangsUp := p.draw(len(p.nodes)), len(plan.Actions[*plan.Lease](p.cfg.Plan))+len(plan.Actions[*plan.Rush](p.cfg.Plan)) > 0
 	for _, node := range slices.Concat(p.nodes[first:], p.nodes[:first]) {
-		if ctx.Err() != nil || !p.deps.Visits(node) {
+		if ctx.Err() != nil || !p.deps.Serves(node) {
 			continue
 		}
 		visiting, leave := context.WithCancel(ctx)
 		go func() {
 			defer leave()
-			for p.deps.Visits(node) {
+			for p.deps.Serves(node) {
 				if !p.sleep(visiting, time.Second) {
 					return
 				}

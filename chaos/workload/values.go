@@ -70,6 +70,8 @@ func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Ca
 
 // read reads the value of a lock.
 func (w *worker) read(ctx context.Context, a *plan.Read) bool {
+	ctx, cancel := w.withPatience(ctx, 0)
+	defer cancel()
 	c := history.Call{Worker: w.name, Operation: history.OpReadValue, Path: a.Path}
 	read := w.readService
 	switch {

@@ -61,6 +61,10 @@ func (w *worker) run(ctx context.Context) {
 			break
 		}
 	}
+	if w.healed() {
+		w.readAgain(ctx)
+		w.redis.awaitReplies(ctx)
+	}
 	w.caches.close()
 	w.redis.close()
 	// A worker that is done early keeps its grants until the safety phase ends, so that faults can

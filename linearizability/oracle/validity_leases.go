@@ -7,12 +7,18 @@ import (
 )
 
 // beyondThePromise finds callers that rely on a lease for longer than any answer of the log allows: its remaining time, less the
-// permitted error of two clocks. That shows a wrong validity even if the caller releases the lease in time.
+// permitted error of two clocks. That shows a wrong validity even if the caller releases the lease in time. It also finds
+// callers that rely on a lease after they have tried to release it.
 func beyondThePromise(log *history.Log, v *Judgement) {
 	r := log.Header().RatePercent / 100
 	// slowest converts true time to that of the slowest clock, on which promised has the end of each lease.
 	slowest := func(at time.Duration) time.Duration { return time.Duration(float64(at) * (1 - r)) }
 	promised := map[uint64]deadline{}
+	type use struct {
+		worker string
+		token  uint64
+	}
+	released := map[use]uint64{}
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Entry:
@@ -22,12 +28,19 @@ func beyondThePromise(log *history.Log, v *Judgement) {
 					promised[answer.Session] = deadline{l.Seq, end}
 				}
 			}
+		case history.Call:
+			if e.Operation == history.OpReleaseLease {
+				released[use{e.Worker, e.Token}] = l.Seq
+			}
 		case history.Valid:
 			end, leased := promised[e.Session]
 			if !leased || !e.Held {
 				continue
 			}
 			v.checked()
+			if release, found := released[use{e.Worker, e.Token}]; found {
+				v.broke([]uint64{release, l.Seq}, "%s: %s relies on token %d after it has tried to release its lease", e.Path, e.Worker, e.Token)
+			}
 			if left := end.at - slowest(l.At); e.For > left+time.Microsecond {
 				v.broke([]uint64{end.seq, l.Seq}, "%s: %s relies on token %d for %v more, although its lease is certain for at most %v",
 					e.Path, e.Worker, e.Token, e.For, left)

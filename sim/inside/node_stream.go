@@ -88,6 +88,9 @@ func (s *nodeStream) raftRequest(request raftMessage) {
 	s.installing = request.kind == raftInstall
 	if !s.end.Opener {
 		s.calls = append(s.calls, s.node.readsRequest(request))
+		if request.commit > 0 {
+			s.checker.serving.ToldOfCommit(s.node.name)
+		}
 		return
 	}
 	s.calls = append(s.calls, raftCall{raftMessage: request})

@@ -83,13 +83,17 @@ func (c *process) dial(ctx context.Context, g *gate.Gate, node, gatewayPort stri
 	return g.Socket(socket, w.delays.here), nil
 }
 
-// visits reports whether the process must get locks through a node after the healing. The first client of the core visits the members
-// in the core, except those that are cut off from a leader outside of it.
-func (c *process) visits(node string) bool {
-	w := c.world
+// tours reports whether the process is the first client of the core.
+func (c *process) tours() bool {
+	<-c.world.healed
+	return slices.Index(c.world.core.Clients, c.name) == 0
+}
+
+// serves reports whether a node is a member of the core that reaches the leader.
+func (w *World) serves(node string) bool {
 	<-w.healed
 	member := slices.ContainsFunc(w.Nodes(), func(n fault.NodeState) bool { return n.Name == node && n.Member })
-	return slices.Index(w.core.Clients, c.name) == 0 && slices.Contains(w.core.Nodes, node) && member && !w.apart(node, w.Leader())
+	return slices.Contains(w.core.Nodes, node) && member && !w.apart(node, w.Leader())
 }
 
 // rushes reports a rush to the nemesis, or returns false if its requests could not reach a leader.

@@ -19,6 +19,8 @@ type node struct {
 	applied, term uint64
 	leaderships   []*leadership
 	readIndexes   []readIndex
+	// toldOfCommit is set once a leader has sent it a commit index.
+	toldOfCommit bool
 	// relayed says when it last received each answer from a leader, by the answer's bytes.
 	relayed map[string]instant
 	// unspent counts the copies of each request that it has received, and has neither proposed nor denied.
@@ -46,6 +48,13 @@ func (n *node) decoderOf(kind lockstepv1.Hello_Kind, peer string, purpose transp
 		return n.servingWatches()
 	default:
 		return n.servingRequests()
+	}
+}
+
+// ToldOfCommit observes a node that reads an append with a commit index.
+func (m *Monitor) ToldOfCommit(name string) {
+	if n := m.nodes[name]; n != nil {
+		n.toldOfCommit = true
 	}
 }
 

@@ -14,6 +14,8 @@ var (
 	readsAreLinearizable = newRule("ReadsAreLinearizable")
 	// A node that states the age of its state, or confirms a watch, has asked for a read index within that time, and has reached it.
 	readsFitTheirIndex = newRule("ReadsFitTheirIndex")
+	// A new process answers a read of any age only after it has learned that entries are committed.
+	readsWaitForRecovery = newRule("ReadsWaitForRecovery")
 	// A voter answers a quorum check with a term that is not before that of its log.
 	votersStateTheirTerm = newRule("VotersStateTheirTerm")
 	// What remains of a hold, a lease or a key is measured after the request arrived.
@@ -79,6 +81,9 @@ func (n *node) checkRead(q *request, f *lockstepv1.NodeFrame) {
 			n.checkLinearizable(q.arrival, body, positionOf(f).Index)
 		} else if age := time.Duration(body.GetInfo().GetAgeNs()); age >= 0 {
 			n.checkAge(q.arrival, age, positionOf(f).Index)
+		} else {
+			n.require(readsWaitForRecovery, n.toldOfCommit || len(n.leaderships) > 0,
+				"%s answers a read at index %d, but has learned of no commit since its start", n.name, positionOf(f).Index)
 		}
 	case *lockstepv1.Validated, *lockstepv1.SessionState, *lockstepv1.Keys, *lockstepv1.Leased, *lockstepv1.SessionOpened,
 		*lockstepv1.SessionTakenOver:
