@@ -67,6 +67,9 @@ func (n *node) refresh() {
 	if raft.Term > 0 { // Raft has started
 		n.world.deps.Inside.InTerm(n.name, raft.Term)
 	}
+	if n.oldCopy {
+		return // its members may be those of the cluster before a restore
+	}
 	// The newest leader knows the current members. Before there is a leader, every node does. A
 	// removed node may not have learned of its removal.
 	if servers := n.process.Members(); len(servers) > 0 && (leading && raft.Term >= n.world.newest || n.world.newest == 0) {
