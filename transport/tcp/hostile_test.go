@@ -129,6 +129,20 @@ func TestNoHostTakesAllSockets(t *testing.T) {
 	})
 }
 
+func TestFailedHandshakeClosesItsSocket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, err := New(DefaultConfig(), Deps{Clock: clockwork.NewRealClock(), Security: patient{}})
+		require.NoError(t, err)
+		l := &listener{network: n, ctx: t.Context()}
+		near, far := net.Pipe()
+		far.Close()
+		l.admit(n.accepted.socket(dialedBy{near, 1}))
+		synctest.Wait()
+		_, err = near.Read(make([]byte, 1))
+		require.ErrorIs(t, err, io.ErrClosedPipe, "EOF means that only the peer has closed it")
+	})
+}
+
 // hoarder reads so many bytes more than it returns, as TLS does with its headers and with messages of its own.
 type hoarder struct {
 	io.ReadWriter
