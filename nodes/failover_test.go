@@ -161,6 +161,29 @@ func TestSlowDisks(t *testing.T) {
 	}
 }
 
+func TestLeaderWithAStalledDiskKeepsComparingIt(t *testing.T) {
+	const stall = 5 * time.Second
+	cfg, takes := withSlowLogs()
+	inCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
+		old, follower := c.Leader(), c.Followers()[0]
+		network, _ := c.Client("someone")
+		caller := nodestest.NewCaller(t, c.Connect(network, old))
+		pass(time.Second)
+		takes[follower].Store(int64(600 * time.Millisecond))
+		caller.Must(open())
+		pass(time.Second)
+		takes[follower].Store(0)
+		takes[old].Store(int64(stall))
+		go func() { _, _ = caller.Call(open()) }()
+		pass(time.Second)
+		takes[old].Store(0)
+		assert.Equal(t, old, c.Leading(), "the stall is not yet much longer than the follower's slow write")
+		pass(stall / 2)
+		assert.NotContains(t, []string{old, ""}, c.Leading())
+		pass(stall)
+	})
+}
+
 // costly makes each entry take 100 ms to apply.
 type costly struct{ nodestest.Notes }
 

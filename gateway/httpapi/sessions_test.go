@@ -104,6 +104,23 @@ func TestFollowHasAnswersAndKeepalives(t *testing.T) {
 	})
 }
 
+func TestFollowThatLosesItsRelayLeavesNothingCharged(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		node := b.Followers()[0]
+		u, _, _ := b.user("a", node).open()
+		stream := streamOf[lockstepv1.FollowResponse](u, "SessionService/Follow", &lockstepv1.FollowRequest{}, connect.WithProtoJSON())
+		next(t, stream)
+		b.Net().ResetConnections(b.Leader(), node)
+		require.False(t, stream.Receive())
+		require.NoError(t, stream.Close())
+		u.CloseIdleConnections()
+		clock.Sleep(5 * time.Second)
+		for kind, usage := range b.Node(node).Stats().Peers.Used {
+			require.Zero(t, usage.Used, kind)
+		}
+	})
+}
+
 func TestABusyPrincipalCanFollowItsSession(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		b.allow(`{"principal":"a","requests":1}`)

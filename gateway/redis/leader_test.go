@@ -5,14 +5,18 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"lockstep/engine"
 	"lockstep/nodes"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/raftwire/memstore"
 	"lockstep/nodes/nodestest"
 	"lockstep/nodes/share"
 )
@@ -40,6 +44,32 @@ func TestWithoutALeaderCommandsWaitForTwoSeconds(t *testing.T) {
 			require.Equal(t, `["v" $-1 $-1]`, b.dial("a", node).do("MGET held k0 k999"))
 		})
 	}
+}
+
+// stallingLog is a log whose next write can be made to outlast a command.
+type stallingLog struct {
+	*memstore.Store
+	stall atomic.Bool
+}
+
+func (l *stallingLog) StoreLogs(entries []*raft.Log) error {
+	if l.stall.Swap(false) {
+		clock.Sleep(commandTimeout + time.Second/2)
+	}
+	return l.Store.StoreLogs(entries)
+}
+
+// A single node stays the leader during the stall, so the connection keeps its caller.
+func TestConnectionWorksAfterACommandHasTimedOut(t *testing.T) {
+	disk := &stallingLog{Store: memstore.New()}
+	stores := func(string) raftwire.Stores { return raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk} }
+	inBedWith(t, nodestest.Config{Nodes: 1, Stores: stores}, func(t *testing.T, b *bed) {
+		c := b.dial("a", b.Leader())
+		disk.stall.Store(true)
+		require.Regexp(t, "^-TRYAGAIN .*may have taken effect", c.do("SET k v"))
+		clock.Sleep(time.Second)
+		require.Equal(t, []string{"+OK", `"w"`}, c.oneByOne("SET k w", "GET k"))
+	})
 }
 
 func TestOldReceiptsMakeRoomInAnIdleCluster(t *testing.T) {
@@ -100,6 +130,23 @@ func TestNodeWithoutALeaderClosesItsConnections(t *testing.T) {
 		b.Net().HealAll()
 		b.Await("the node to be ready", func() bool { return b.Node(node).Ready() == nil })
 		require.Equal(t, `"v"`, b.dial("a", node).do("GET k"))
+	})
+}
+
+func TestPipelineThatMeetsAnOutageLeavesTheWindow(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		node := b.Followers()[0]
+		c := b.dial("a", node)
+		require.Equal(t, "+OK", c.do("SET k v"))
+		all := &b.servers[node].links
+		all.mu.Lock()
+		places := all.windows["a"].places
+		all.mu.Unlock()
+		b.Isolate(node)
+		b.Await("the node to miss its leader", func() bool { return b.Node(node).Ready() != nil })
+		clock.Sleep(outageAfter*readyInterval - 3*commandTimeout/4) // the outage begins while the pipeline waits for a leader
+		require.Contains(t, c.pipeline(numbered(longPipeline, "GET k#")...), "-"+errOutage.Error())
+		require.Empty(t, places)
 	})
 }
 
