@@ -140,7 +140,7 @@ func TestNodeThatHasNotLoadedItsStateHasNoAnswer(t *testing.T) {
 	pair(t, func(t *testing.T, _ *simnet.Net, a, b *node) {
 		b.ready = false
 		silent := ask(a, "b", confirmation(1))
-		time.Sleep(time.Second)
+		clocks.Steady().Mono.Sleep(time.Second)
 		require.Len(t, silent, 1, "the request does not stay open")
 		assert.Nil(t, <-silent)
 		b.ready = true
@@ -171,17 +171,17 @@ func TestReplyThatDoesNotFitEndsTheStream(t *testing.T) {
 		for range 20 {
 			open = append(open, ask(a, "b", history()))
 		}
-		time.Sleep(time.Second)
+		clocks.Steady().Mono.Sleep(time.Second)
 		synctest.Wait()
 		reading := make(chan struct{})
 		a.asker.Ask("b", confirmation(1), func(*lockstepv1.PeerReply) { <-reading })
-		time.Sleep(time.Second)
+		clocks.Steady().Mono.Sleep(time.Second)
 		require.Len(t, b.postponed, len(open))
 		for _, done := range b.postponed {
 			done(nil, &lockstepv1.Problem{Detail: strings.Repeat("x", 200<<10)})
 		}
 		close(reading)
-		time.Sleep(time.Second)
+		clocks.Steady().Mono.Sleep(time.Second)
 		for _, replies := range open {
 			assert.Len(t, replies, 1)
 		}
