@@ -102,3 +102,16 @@ func TestPatchesAreChecked(t *testing.T) {
 		require.True(t, strings.HasPrefix(err.Error(), "wrong.patch: "))
 	}
 }
+
+func TestWeaveKeepsNamedResultsInScope(t *testing.T) {
+	m, err := parse("other", head+"--- a.go f\n-\tn, err := g()\n+\tn, err := h()\n")
+	require.NoError(t, err)
+	root := t.TempDir()
+	source := "package a\n\nfunc f() (err error) {\n\tn, err := g()\n\treturn\n}\n"
+	require.NoError(t, os.WriteFile(filepath.Join(root, "a.go"), []byte(source), 0o600))
+	overlay, err := Weave(root, t.TempDir(), []Mutant{m})
+	require.NoError(t, err)
+	woven, err := os.ReadFile(overlay.Replace[filepath.Join(root, "a.go")])
+	require.NoError(t, err)
+	assert.Contains(t, string(woven), "return func() (err error) {\n\tn, err := h()\n\treturn\n}()")
+}

@@ -125,8 +125,10 @@ func weave(file string, source []byte, changes []inFile) ([]byte, error) {
 		if !same {
 			return nil, fmt.Errorf("%s.patch: it changes the signature of %s, and not only its body", c.mutant, c.function)
 		}
-		if f.Type.Results == nil {
+		if results := f.Type.Results; results == nil {
 			text += "\treturn\n"
+		} else if results.List[0].Names != nil { // in a mere block, := would shadow a result
+			text = fmt.Sprintf("return func() %s%s}()", source[set.Position(results.Pos()).Offset:open], text)
 		}
 		inserted = append(inserted, insertion{open, fmt.Sprintf("\nif probe.Active(%q) {%s}\n//line %s:%d\n",
 			c.mutant, text, path.Base(file), set.Position(f.Body.Lbrace).Line)})
