@@ -12,6 +12,7 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/chaos/random"
+	"lockstep/linearizability/history"
 	"lockstep/sim/gate"
 	"lockstep/sim/inside"
 	"lockstep/transport"
@@ -57,7 +58,7 @@ func (m *faultyNetwork) conn(c transport.Conn, dialed string) transport.Conn {
 	end := inside.StreamEnd{Host: m.host, Peer: m.net.names[peer], PeerIdentity: c.Peer(), Process: m.process, Conn: m.world.serials.Add(1)}
 	end.Dialed = dialed
 	end.Closed = c.Context().Done()
-	return &faultyConn{c, m.net, m.net.worse[direction{end.Host, end.Peer}], m.world.deps.Inside, end}
+	return &faultyConn{c, m.net, m.net.worse[direction{end.Host, end.Peer}], m.world, end}
 }
 
 type faultyListener struct {
@@ -75,10 +76,10 @@ func (l faultyListener) Accept(ctx context.Context) (transport.Conn, error) {
 
 type faultyConn struct {
 	transport.Conn
-	net     *network
-	worse   *fault.LinkQuality // of the way to the peer
-	checker *inside.Checker
-	end     inside.StreamEnd // what all its streams have in common
+	net   *network
+	worse *fault.LinkQuality // of the way to the peer
+	world *World
+	end   inside.StreamEnd // what all its streams have in common
 }
 
 func (c *faultyConn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
@@ -94,6 +95,9 @@ func (c *faultyConn) AcceptStream(ctx context.Context) (transport.Stream, error)
 	if err != nil {
 		return nil, err
 	}
+	if s.Purpose() == transport.PurposeBulk && c.end.PeerIdentity.Node != "" {
+		s = &snapshotStream{Stream: s, conn: c, reported: c.world.Now()}
+	}
 	return c.tapped(c.faulty(s), false /* opener */), nil
 }
 
@@ -101,7 +105,7 @@ func (c *faultyConn) tapped(s transport.Stream, opener bool) transport.Stream {
 	end := c.end
 	end.Purpose = s.Purpose()
 	end.Opener = opener
-	return &tappedStream{Stream: s, tap: c.checker.Tap(end)}
+	return &tappedStream{Stream: s, tap: c.world.deps.Inside.Tap(end)}
 }
 
 func (c *faultyConn) faulty(s transport.Stream) transport.Stream {
@@ -210,6 +214,26 @@ func (s *faultyStream) Write(p []byte) (int, error) {
 	clockwork.NewRealClock().Sleep(breakPause)
 	s.Reset()
 	return n, errBroken
+}
+
+// snapshotStream records that a node is impaired if a snapshot takes long to arrive. Raft answers no heartbeat meanwhile.
+type snapshotStream struct {
+	transport.Stream
+	conn     *faultyConn
+	reported time.Duration
+}
+
+func (s *snapshotStream) Park(ready func()) bool { return gate.Park(s.Stream, ready) }
+
+func (s *snapshotStream) Read(p []byte) (int, error) {
+	n, err := s.Stream.Read(p)
+	w := s.conn.world
+	lease := w.plan.Settings.HeartbeatTimeout * time.Duration(w.plan.Settings.LeaderLease) / 100
+	if n > 0 && w.Now()-s.reported > lease/2 {
+		s.reported = w.Now()
+		w.deps.Record.Record(history.Impairment{Name: s.conn.end.Host, What: "slow snapshot", Over: true})
+	}
+	return n, err
 }
 
 // lateStream sends everything later by lag. The writer does not wait, and learns of a failure when it reads.
