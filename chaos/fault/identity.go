@@ -52,7 +52,7 @@ var identityKinds = []Kind{
 	},
 	{
 		Name: "replaced-disk", Family: disk, Needs: CanExchange | CanReplace, MinDuration: 4 * time.Second, when: threeVoters,
-		Tests: copiesDoNotVote,
+		Tests: copiesDoNotVote, Often: true,
 		Does:  "a voter loses its disk and gets a new one, and is later started with the old disk, while no other fault affects a node",
 		Heals: "the node gets the new disk back",
 		takes: []parameter{anyNode},
