@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"maps"
 	"slices"
 
 	"lockstep/chaos/plan"
@@ -30,6 +31,18 @@ func (p Pairs) met() (n int) {
 		n += len(kinds)
 	}
 	return n
+}
+
+// possible returns the number of pairs of each feature with each kind. Plans also combine events and faults into kinds that are not listed.
+func (p Pairs) possible(listed []KindTally) int {
+	all := map[string]int{}
+	for _, kinds := range p {
+		maps.Copy(all, kinds)
+	}
+	for _, k := range listed {
+		all[k.Kind] = 0
+	}
+	return len(p) * len(all)
 }
 
 // rarity is the higher, the more seldom these pairs have occurred. It is an average over the kinds: a sum would prefer runs with

@@ -20,7 +20,7 @@ func (r *Report) WriteTable(w io.Writer) error {
 	r.writeKinds(&b)
 	r.writeOracles(&b)
 	fmt.Fprintf(&b, "\nrules that applied: %d of %d\n", len(r.Rules), len(inside.Rules()))
-	fmt.Fprintf(&b, "pairs of feature and fault: %s of %s\n", number(r.Pairs.met()), number(len(r.Pairs)*len(r.Kinds)))
+	fmt.Fprintf(&b, "pairs of feature and fault: %s of %s\n", number(r.Pairs.met()), number(r.Pairs.possible(r.Kinds)))
 	r.writeMarks(&b)
 	for _, lack := range r.Lacks {
 		fmt.Fprintf(&b, "too little happened: %s\n", lack)
