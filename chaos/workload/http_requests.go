@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -12,7 +13,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/chaos/fault"
 	"lockstep/chaos/observe"
+	"lockstep/chaos/plan"
 	"lockstep/client"
 	"lockstep/internal/traffic"
 	"lockstep/linearizability/history"
@@ -44,11 +47,17 @@ func askSession[In any](ctx context.Context, s *httpSession, method string, requ
 	switch {
 	case err == nil:
 		return answer, nil
-	case sending.Attempt > 1 && (frameIn(err).GetRefusal() == nil || reasonOf(err) == "not_yours"):
+	case sending.Attempt > 1 && (frameIn(err).GetRefusal() == nil || reasonOf(err) == "not_yours" && s.mayBeRestored()):
 		// That says nothing about the earlier attempts. A restore may have ended the secret since.
 		return nil, &client.Error{Err: client.ErrOutcomeUnknown, Detail: err.Error()}
 	}
 	return nil, clientError(err)
+}
+
+func (s *httpSession) mayBeRestored() bool {
+	return slices.ContainsFunc(s.cfg.Plan.Faults, func(f plan.Fault) bool {
+		return fault.KindOf(f.What).Needs.Has(fault.CanRestore | fault.CanExchange)
+	})
 }
 
 func (s *httpSession) observer() *observe.Observer {

@@ -11,6 +11,8 @@ type Impairment struct {
 	// What tells the impairments of one machine or link apart, such as "cut" or "bad disk".
 	What string `json:"what"`
 	Over bool   `json:"over,omitzero"`
+	// Deposes is set if it can end a leadership, but does not slow down a leader that stays.
+	Deposes bool `json:"deposes,omitzero"`
 }
 
 // String implements Event.

@@ -66,7 +66,7 @@ func (s *silences) line(l history.Line) {
 			s.disturbed(l.Seq)
 		}
 	case history.Impairment:
-		if e.Over {
+		if e.Over && !e.Deposes {
 			s.recovered(l.Seq, e.Name, e.To)
 		}
 	case history.Request:

@@ -113,8 +113,8 @@ func (w *World) SetAddress(ctx context.Context, name string) error {
 func (w *World) HandOver(ctx context.Context, to string) error {
 	_, err := w.change(ctx, inside.Change{Node: to, Leads: true}, func(a *admin.Client) ([]admin.MemberInfo, error) {
 		for _, n := range w.nodes { // the request follows the leadership
-			w.deps.Record.Record(history.Impairment{Name: n.name, What: "requested transfer"})
-			defer w.deps.Record.Record(history.Impairment{Name: n.name, What: "requested transfer", Over: true})
+			w.deps.Record.Record(history.Impairment{Name: n.name, What: "requested transfer", Deposes: true})
+			defer w.deps.Record.Record(history.Impairment{Name: n.name, What: "requested transfer", Over: true, Deposes: true})
 		}
 		return a.TransferLeadership(ctx, to)
 	})

@@ -56,7 +56,7 @@ func (m *Monitor) Recorded(event history.Event) {
 	case history.Impairment:
 		if e.To == "" && e.Over {
 			m.impaired[e.Name] = slices.DeleteFunc(m.impaired[e.Name], func(what string) bool { return what == e.What })
-		} else if e.To == "" {
+		} else if e.To == "" && !e.Deposes {
 			m.impaired[e.Name] = append(m.impaired[e.Name], e.What)
 		}
 	case history.Valid:
