@@ -61,7 +61,7 @@ var diskKinds = []Kind{
 		begin: powerCut,
 	},
 	{
-		Name: "rot", Family: disk, Needs: CanRot | CanCrash, MinDuration: 200 * time.Millisecond,
+		Name: "rot", Family: disk, Needs: CanRot | CanCrash, MinDuration: 200 * time.Millisecond, Often: true,
 		when:  threeVoters,
 		Tests: durable,
 		Does:  "synced bytes on the disk of a node change: its data counts as lost, and the node is never started again once it has stopped",

@@ -99,6 +99,7 @@ func withEvents(all []Kind) []Kind {
 				continue
 			}
 			k.On = e
+			k.Often = false
 			k.Name = e.Begins(k.Name)
 			k.Does = "when " + events[e].when + ", " + k.Does
 			k.Needs |= CanReport | cause.Needs
@@ -118,7 +119,7 @@ var deposeKinds = []Kind{
 
 func deposeKind(how, does string, needs Capabilities) Kind {
 	return Kind{
-		Name: "depose how=" + how, Family: network, Needs: CanCut | needs, MinDuration: 2 * thawLead, Lasts: SpanPastTTL,
+		Name: "depose how=" + how, Family: network, Needs: CanCut | needs, MinDuration: 2 * thawLead, Lasts: SpanPastTTL, Often: true,
 		Tests: confirmedTerm,
 		Does:  does + ", with some nodes and one client on its side",
 		Heals: "the old leader runs and learns of its successor",

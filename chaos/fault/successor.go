@@ -28,7 +28,7 @@ var successorKinds = []Kind{
 		begin: failedTransfer,
 	},
 	{
-		Name: "late-answers", Family: membership, Needs: CanImpair | CanCut, MinDuration: 200 * time.Millisecond,
+		Name: "late-answers", Family: membership, Needs: CanImpair | CanCut, MinDuration: 200 * time.Millisecond, Often: true,
 		when:  severalVoters,
 		Tests: confirmedTerm,
 		Does: "messages from the voters to the leader are delayed more and more, " +

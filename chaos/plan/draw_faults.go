@@ -18,7 +18,7 @@ const (
 	// maxFaultDuration bounds the duration of a drawn fault, unless its kind needs more.
 	maxFaultDuration = 10 * time.Second
 	// fewKinds is the smallest percentage of kinds that a seed with faults has. Such a seed has pairShare percent of the pairs.
-	fewKinds, pairShare = 8, 25
+	fewKinds, pairShare = 8, 35
 	// stepShare is the percentage of the pairs of a step and a fault that any seed with faults has.
 	stepShare = 45
 )
