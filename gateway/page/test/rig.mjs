@@ -116,7 +116,7 @@ export class Rig {
   /** signal sends a signal to nodes. `lockstepd dev` restarts those that die. */
   signal(name, ...nodes) {
     for (const line of String(execSync("ps -A -ww -o pid= -o args=")).split("\n")) {
-      if (line.includes(this.dir) && nodes.some((node) => new RegExp(`/${node}\\b`).test(line))) {
+      if (nodes.some((node) => line.includes(`${this.env.LOCKSTEP_DATA}/${node}`))) {
         process.kill(parseInt(line), name);
       }
     }
