@@ -52,7 +52,7 @@ var identityKinds = []Kind{
 	},
 	{
 		Name: "replaced-disk", Family: disk, Needs: CanExchange | CanReplace, MinDuration: 4 * time.Second, when: threeVoters,
-		Tests: copiesDoNotVote, Often: true,
+		Tests: copiesDoNotVote,
 		Does:  "a voter loses its disk and gets a new one, and is later started with the old disk, while no other fault affects a node",
 		Heals: "the node gets the new disk back",
 		takes: []parameter{anyNode},
@@ -67,7 +67,7 @@ var identityKinds = []Kind{
 		begin: wipedMinority,
 	},
 	{
-		Name: "wiped-majority", Family: disk, Needs: CanExchange, MinDuration: time.Second, when: threeVoters,
+		Name: "wiped-majority", Family: disk, Needs: CanExchange, MinDuration: time.Second, when: threeVoters, Often: true,
 		Tests: copiesDoNotVote,
 		Does:  "a majority of the voters return with empty disks, and the cluster stops serving",
 		Heals: "the nodes get their own disks back",

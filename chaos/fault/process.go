@@ -18,7 +18,7 @@ var processKinds = []Kind{
 		begin: func(in *Injection, v values) error { return in.crashOne(v.who, v.unsynced) },
 	},
 	{
-		Name: "crash-leader", Family: process, Needs: CanCrash, MinDuration: 100 * time.Millisecond,
+		Name: "crash-leader", Family: process, Needs: CanCrash, MinDuration: 100 * time.Millisecond, Often: true,
 		Tests: exactlyOnce,
 		Does:  "the leader crashes",
 		Heals: "the node starts with the data on its disk",
@@ -96,7 +96,7 @@ var processKinds = []Kind{
 		},
 	},
 	{
-		Name: "pause-leader", Family: process, Needs: CanPause, MinDuration: 50 * time.Millisecond,
+		Name: "pause-leader", Family: process, Needs: CanPause, MinDuration: 50 * time.Millisecond, Often: true,
 		Tests: confirmedTerm,
 		Does:  "the leader is frozen and does not notice that another leader is elected",
 		Heals: "the node resumes and still considers itself leader",

@@ -5,7 +5,7 @@ import "time"
 // Clients that cannot reach the nodes they need.
 var reachKinds = []Kind{
 	{
-		Name: "client-without-leader", Family: network, Needs: CanCut, MinDuration: 200 * time.Millisecond,
+		Name: "client-without-leader", Family: network, Needs: CanCut, MinDuration: 200 * time.Millisecond, Often: true,
 		Tests: anyRoute,
 		Does:  "a client reaches every node except the leader",
 		Heals: "the client reaches that node again",

@@ -216,8 +216,8 @@ func (d *drawing) kinds(r *rand.Rand) (timed, pairs, steps []fault.Kind) {
 		case forced, k.On == 0 && int(rank%100) < share, k.Often && int(rank%100) < 2*share,
 			k.On != 0 && share == fewKinds && rank%100 < pairShare:
 			rank /= 2
-			if k.On == fault.EventOtherDisk {
-				// Three voters can spare a disk only until their membership first changes, so these pairs come first.
+			if k.On == fault.EventOtherDisk || k.Needs.Has(fault.CanExchange|fault.CanReplace) {
+				// Three voters can spare a disk only until their membership first changes, so these kinds come first.
 				rank >>= 32
 			} else if k.Needs.Has(fault.CanExchange) {
 				// A lost disk plus a crash can remove the quorum, so such kinds come last.
