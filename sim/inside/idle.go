@@ -35,10 +35,10 @@ type Idleness struct {
 // A series consists of the samples of one kind from one process.
 type series struct{ process, kind string }
 
-// Idleness begins to follow a cluster with that many machines for nodes, and that many connections of open clients.
-func (i *Checker) Idleness(nodes, connections int) *Idleness {
+// Idleness begins to follow a cluster with that many machines for nodes, unhealed nodes, and connections of open clients.
+func (i *Checker) Idleness(nodes, unhealed, connections int) *Idleness {
 	d := &Idleness{checker: i, limits: map[string]string{}, skips: map[string]bool{}, excess: map[series]census.Counts{}}
-	d.units = map[string]int{"": 1, "n": nodes, "c": connections, "o": min(connections, 1)}
+	d.units = map[string]int{"": 1, "n": nodes, "u": unhealed, "c": connections, "o": min(connections, 1)}
 	for line := range strings.Lines(idleText) {
 		line, _, _ = strings.Cut(line, "#")
 		words := strings.Fields(line)
@@ -65,7 +65,7 @@ func (d *Idleness) isIdle(name string, n int) bool {
 		return n > 0 && d.units["o"] > 0
 	}
 	for term := range strings.SplitSeq(text, "+") {
-		digits := strings.TrimRight(term, "ncoksd")
+		digits := strings.TrimRight(term, "nucoksd")
 		factor, err := strconv.Atoi(digits)
 		if err != nil {
 			panic(fmt.Sprintf("inside: idle.txt has the invalid limit %q", text))

@@ -74,7 +74,7 @@ func (c *process) idleSession(ctx context.Context, g *gate.Gate, s *client.Sessi
 		return
 	}
 	defer g.Pass()
-	idleness := w.deps.Inside.Idleness(len(w.nodes), 1 /* connections */)
+	idleness := w.deps.Inside.Idleness(len(w.nodes), 0 /* unhealed */, 1 /* connections */)
 	skip := func(name string) bool { // other sessions may be busy
 		return name == "client.Client" || name == "client.link" || name == "client.conn" || idleness.Skips(name)
 	}
@@ -136,7 +136,13 @@ func (w *World) checkIdle(ctx context.Context, core nemesis.Core) error {
 
 // awaitIdle takes samples of the machines' processes until each value has been idle, or LiveWithin has passed.
 func (w *World) awaitIdle(ctx context.Context, machines []*machine, connections int, when string) error {
-	idleness := w.deps.Inside.Idleness(len(w.nodes)+len(w.intruders), connections)
+	unhealed := 0
+	for _, n := range w.Nodes() {
+		if n.Running && !slices.Contains(w.core.Nodes, n.Name) {
+			unhealed++
+		}
+	}
+	idleness := w.deps.Inside.Idleness(len(w.nodes)+len(w.intruders), unhealed, connections)
 	began := w.Now()
 	for idle := false; !idle && w.Now() < began+w.plan.Settings.LiveWithin; {
 		if err := w.standstill(ctx, censusInterval+(w.Now()-began)/3); err != nil {
