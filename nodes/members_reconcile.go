@@ -88,7 +88,7 @@ func (n *Node) nextStep(raft *raftwire.Raft, m raftwire.Server, committed uint64
 		return "it keeps its vote", put
 	case m.Voter && m.Joining:
 		return "its lost disk has no vote any more", func(ctx context.Context) error { return raft.Demote(ctx, m.Node) }
-	case m.Disk == "" && disk != "" && n.answers(m.Node): // without an answer, it may be the lost disk
+	case m.Disk == "" && disk != "" && n.answers(m.Node) && keeper.Disk(m.Node) == disk: // unless it has answered, it may be the lost disk
 		m.Disk = disk
 		return "its disk is known", put
 	case m.Voter && m.Replaces != "" && !both:

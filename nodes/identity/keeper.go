@@ -181,18 +181,15 @@ func (k *Keeper) Members() []*lockstepv1.DiskMember {
 	return k.members()
 }
 
-// Disk returns the disk ID that a node named when this process accepted it, or "" if the ID is
-// unknown.
+// Disk returns the disk ID that a node named when it was last accepted, or "" if it never was. A refusal does not change that, because
+// the accepted connection may still be in use. The node may have lost the disk since.
 func (k *Keeper) Disk(node string) string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	switch {
-	case node == k.cfg.Node:
+	if node == k.cfg.Node {
 		return k.record.Disk
-	case k.agreed[node]:
-		return k.heard[node].GetDisk()
 	}
-	return ""
+	return k.memories[node].Disk
 }
 
 // Introduce returns this node's introduction to another node.

@@ -165,7 +165,6 @@ func TestReplacedDiskIsRefused(t *testing.T) {
 		theirs, own := meet(other, old)
 		assert.Contains(t, theirs.GetDetail(), "members replace n3")
 		assert.Contains(t, own.GetDetail(), "members replace n3")
-		assert.Empty(t, other.Disk("n3"), "%s takes the disk for the one of n3", other.node)
 	}
 	assert.Contains(t, old.NotReadyReason(), "another one has replaced")
 }
@@ -209,7 +208,7 @@ func TestEmptyDiskDoesNotGetTheVoteOfAnUnknownOne(t *testing.T) {
 	theirs, own := meet(n1, wiped)
 	assert.Contains(t, theirs.GetDetail(), "members replace n3")
 	assert.Contains(t, own.GetDetail(), "members replace n3")
-	assert.Empty(t, n1.Disk("n3"), "the leader would enter it as the disk of a voter")
+	assert.NotEqual(t, wiped.Disk("n3"), n1.Disk("n3"), "the leader would enter it as the disk of a voter")
 	assert.NotEmpty(t, n1.Disk("n2"))
 }
 
@@ -309,6 +308,23 @@ func TestEmptyDiskWaitsForTheClusterToAgree(t *testing.T) {
 	n1.disk.undecided = false
 	refused, _ = meet(n1, n2)
 	assert.Nil(t, refused)
+}
+
+// The accepted connection stays open, so no further introduction would make the disk known again.
+func TestRefusalOfAnotherConnectionKeepsTheDiskKnown(t *testing.T) {
+	n1, _, _ := formed(t)
+	n1.disk.append(1, raftwire.Server{Node: "n1", Address: "n1:1", Voter: true}, raftwire.Server{Node: "n2", Address: "n2:1", Joining: true})
+	n2 := start(t, "n2", nil)
+	refused, _ := meet(n1, n2)
+	require.Nil(t, refused)
+
+	n1.disk.undecided = true
+	require.NotNil(t, n1.hear("n2", n2.Introduce("n1")))
+	assert.Equal(t, n2.Disk("n2"), n1.Disk("n2"), "both nodes have dialed, and another member changes")
+
+	_, foreign, _ := formed(t)
+	require.NotNil(t, n1.hear("n2", foreign.Introduce("n1")))
+	assert.Equal(t, n2.Disk("n2"), n1.Disk("n2"), "the introduction of an earlier process arrives late")
 }
 
 // An introduction from a refused node does not count towards the majority that a restarted node
