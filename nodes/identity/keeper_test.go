@@ -162,9 +162,11 @@ func TestReplacedDiskIsRefused(t *testing.T) {
 	n2.disk.append(2, replaced...)
 	old := start(t, "n3", n3.disk)
 	for _, other := range []*process{n1, n2} {
+		require.Nil(t, other.hear("n3", &lockstepv1.Introduction{Disk: "another disk", Start: 1}))
 		theirs, own := meet(other, old)
 		assert.Contains(t, theirs.GetDetail(), "members replace n3")
 		assert.Contains(t, own.GetDetail(), "members replace n3")
+		assert.Equal(t, "another disk", other.Disk("n3"), "%s takes the old disk for the one of n3", other.node)
 	}
 	assert.Contains(t, old.NotReadyReason(), "another one has replaced")
 }
@@ -202,13 +204,13 @@ func TestLogWithoutIdentityIsRefused(t *testing.T) {
 
 // A voter whose disk is unknown may have voted with another disk.
 func TestEmptyDiskDoesNotGetTheVoteOfAnUnknownOne(t *testing.T) {
-	n1, _, _ := formed(t)
+	n1, _, n3 := formed(t)
 	n1.disk.append(4, withDisk(n1.disk.members, "n3", "")...)
 	wiped := start(t, "n3", nil)
 	theirs, own := meet(n1, wiped)
 	assert.Contains(t, theirs.GetDetail(), "members replace n3")
 	assert.Contains(t, own.GetDetail(), "members replace n3")
-	assert.NotEqual(t, wiped.Disk("n3"), n1.Disk("n3"), "the leader would enter it as the disk of a voter")
+	assert.Equal(t, n3.Disk("n3"), n1.Disk("n3"), "the leader would enter the empty disk as that of a voter")
 	assert.NotEmpty(t, n1.Disk("n2"))
 }
 
