@@ -1,0 +1,90 @@
+package client
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+func TestHoldGrantedAtOnceCountsFromTheFirstSending(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1")
+		session := s.connect(t, "c").session(t)
+		s.net.SetLatency("c", "n1", 200*time.Millisecond)
+		s.net.SetLatency("n1", "c", 200*time.Millisecond)
+		sent := mono.Now()
+		g := acquired(t, session.Lock("/a", WithHold(2*time.Second)))
+		assert.Equal(t, sent.Add(1960*time.Millisecond), g.HeldUntil())
+		ctx := g.Context()
+		<-ctx.Done()
+		assert.Equal(t, 1960*time.Millisecond, mono.Since(sent))
+		assert.ErrorContains(t, context.Cause(ctx), "the hold has ended")
+		assert.Equal(t, StateAlive, session.State())
+		pass(time.Second)
+		assert.Zero(t, s.holders("/a"))
+	})
+}
+
+func TestContextEndsWithAHoldBetweenTwoHeartbeats(t *testing.T) {
+	run(t, func(t *testing.T) {
+		session := newService(t, "n1").connect(t, "c").session(t)
+		g := acquired(t, session.Lock("/a", WithHold(100*time.Millisecond)))
+		until := g.HeldUntil()
+		<-g.Context().Done()
+		assert.Equal(t, until, mono.Now())
+	})
+}
+
+func TestHoldIsNotMovedByRetries(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1")
+		session := s.connect(t, "c").session(t)
+		sent := mono.Now()
+		drop := true
+		s.with(func() {
+			s.swallow = func(f *lockstepv1.NodeFrame) bool { return drop && f.GetGranted() != nil }
+		})
+		waiting := inBackground(t.Context(), session.Lock("/a", WithHold(5*time.Second)))
+		pass(time.Second)
+		s.with(func() { drop = false })
+		s.net.CutConnections("c", "n1")
+		got := <-waiting
+		require.NoError(t, got.err)
+		assert.Equal(t, sent.Add(4900*time.Millisecond), got.grant.HeldUntil())
+	})
+}
+
+func TestHoldAfterAWaitIsAskedFor(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1")
+		c := s.connect(t, "c")
+		g := acquired(t, c.session(t).Lock("/a"))
+		waiting := inBackground(t.Context(), c.session(t).Lock("/a", WithHold(5*time.Second)))
+		pass(8 * time.Second)
+		s.net.SetLatency("n1", "c", 300*time.Millisecond)
+		require.NoError(t, g.Release(t.Context()))
+		got := <-waiting
+		require.NoError(t, got.err)
+		// The lock was granted at 8 s. The event arrived and the client asked at 8.3 s,
+		// when 4.7 s remained.
+		asked := mono.Now().Add(-300 * time.Millisecond)
+		assert.Equal(t, asked.Add(4700*time.Millisecond*98/100), got.grant.HeldUntil())
+	})
+}
+
+func TestReentryKeepsTheHold(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1")
+		session := s.connect(t, "c").session(t)
+		lock := session.Lock("/a", WithOwner(7), WithHold(5*time.Second))
+		first := acquired(t, lock)
+		until := first.HeldUntil()
+		pass(2 * time.Second)
+		assert.Equal(t, until, acquired(t, lock).HeldUntil())
+	})
+}
