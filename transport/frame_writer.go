@@ -112,7 +112,7 @@ func (w *FrameWriter) TrySendMessage(m proto.Message) error {
 // error of the writer. If ctx ends first, Close drops the pending frames and returns the context's
 // cause. It does not close dst.
 func (w *FrameWriter) Close(ctx context.Context) error {
-	w.stop(ErrClosed, false /* failed */)
+	w.Shutdown()
 	select {
 	case <-w.done:
 	case <-ctx.Done():
@@ -126,6 +126,9 @@ func (w *FrameWriter) Close(ctx context.Context) error {
 	}
 	return nil
 }
+
+// Shutdown is Close without waiting: Done says when the accepted frames were written.
+func (w *FrameWriter) Shutdown() { w.stop(ErrClosed, false /* failed */) }
 
 // Fail drops the pending frames and makes every later call return err, unless an earlier error
 // exists. It does not wait for a running Write.

@@ -51,7 +51,7 @@ type sink interface {
 	TryEnqueue(payload []byte) error
 	Pending() int
 	Err() error
-	// end drops what is pending, and ends the caller.
+	// end ends the caller. It drops what is pending, except that a stream delivers it after errOverflow.
 	end(why error)
 }
 
@@ -113,7 +113,7 @@ func (c *Caller) problem(id uint64, p *lockstepv1.Problem) {
 // send queues an answer or an event. It never blocks, because it is called from goroutines that serve all clients.
 func (c *Caller) send(f *lockstepv1.NodeFrame) {
 	if c.conn.slowReader(c.out) {
-		c.endOnError(transport.ErrFull)
+		c.endOnError(errSlowReader)
 		return
 	}
 	c.endOnError(c.out.TryEnqueueMessage(f))
@@ -125,7 +125,7 @@ func (c *Caller) endOnError(err error) {
 		return // nothing failed, or the caller has already ended
 	}
 	if errors.Is(err, transport.ErrFull) {
-		err = errSlowReader
+		err = errOverflow
 	}
 	c.server.logger.Warn("client cut off", "principal", c.Principal(), "reason", err)
 	c.out.end(err)

@@ -2,6 +2,7 @@ package serve
 
 import (
 	"errors"
+	"fmt"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
@@ -54,3 +55,6 @@ var (
 	// errLeadershipOver means that the leadership ended while a read was prepared. It also ends the callers of a leadership.
 	errLeadershipOver = errors.New("this node has stopped leading")
 )
+
+// errOverflow is errSlowReader for a caller that has exceeded only the bound of its own sink, perhaps with one burst of requests.
+var errOverflow = fmt.Errorf("%w", errSlowReader)

@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync/atomic"
 	"time"
+
+	"github.com/jonboulle/clockwork"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/peers"
@@ -12,15 +15,42 @@ import (
 	"lockstep/transport"
 )
 
+// overflowTimeout bounds how long a stream outlives its overflow. Its client gets further even if it reads only a part.
+const overflowTimeout = 5 * time.Second
+
 // streamSink is the sink of a stream.
 type streamSink struct {
 	*transport.FrameWriter
 	stream transport.Stream
+	clock  clockwork.Clock
+	// ctx ends when the node stops reading the stream.
+	ctx context.Context
+	// drained is nil until the stream overflows. It is closed when drain has ended the stream.
+	drained atomic.Pointer[chan struct{}]
 }
 
-func (o streamSink) end(why error) {
+func (o *streamSink) end(why error) {
+	if errors.Is(why, errOverflow) {
+		o.Shutdown()
+		if done := make(chan struct{}); o.drained.CompareAndSwap(nil, &done) {
+			go o.drain(done)
+		}
+		return
+	}
 	o.Fail(why)
 	o.stream.Reset()
+}
+
+// drain ends a stream behind the frames that it has accepted. If these were dropped, the client would repeat all its requests, and
+// overflow its next stream in the same way.
+func (o *streamSink) drain(done chan<- struct{}) {
+	defer close(done)
+	ctx, cancel := clockwork.WithTimeout(o.ctx, o.clock, overflowTimeout)
+	defer cancel()
+	if o.Close(ctx) == nil && o.stream.CloseWrite() == nil {
+		<-ctx.Done() // a reset would discard what is still on its way
+	}
+	o.end(errSlowReader)
 }
 
 // serveStream creates a Caller for an ops or heartbeat stream, and passes the stream's requests to it.
@@ -29,16 +59,27 @@ func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
 	if in.Stream.Purpose() == transport.PurposeHeartbeat {
 		bytes, reads = heartbeatBytes, maxHeartbeatBatches
 	}
-	out := streamSink{in.Writers.NewWriter(deadlineWriter{in.Stream, s.clocks.Mono}, bytes, unread(in.Account)), in.Stream}
-	c := s.newCaller(s.enter(ctx, in), out)
+	conn := s.enter(ctx, in)
+	ctx, gone := context.WithCancel(ctx)
+	writer := in.Writers.NewWriter(deadlineWriter{in.Stream, s.clocks.Mono}, bytes, unread(in.Account))
+	out := &streamSink{FrameWriter: writer, stream: in.Stream, clock: s.clocks.Mono, ctx: ctx}
+	c := s.newCaller(conn, out)
 	c.purpose, c.reads = in.Stream.Purpose(), make(chan struct{}, reads)
 	if s.meter != nil && !c.conn.relay && c.purpose == transport.PurposeOps {
 		c.metered = &meteredSink{sink: out, server: s}
 		c.out = c.metered
 	}
-	ctx, gone := context.WithCancel(ctx)
 	in.Next = func() bool {
-		err := c.handleNext(ctx, in.Frames)
+		var err error
+		switch drained := out.drained.Load(); {
+		case drained == nil:
+			err = c.handleNext(ctx, in.Frames)
+		case conn.relay: // unread data would block the connection between the nodes
+			_, err = in.Frames.Read()
+		default: // no further request could be answered
+			<-*drained
+			err = errSlowReader
+		}
 		if err != nil {
 			c.metered.abandon(OutcomeCancelled)
 			c.leave()
@@ -50,7 +91,7 @@ func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
 }
 
 // finish ends a stream after a read error.
-func (o streamSink) finish(ctx context.Context, err error) {
+func (o *streamSink) finish(ctx context.Context, err error) {
 	if errors.Is(err, io.EOF) || errors.Is(err, transport.ErrMalformed) || errors.Is(err, transport.ErrFrameTooLarge) ||
 		errors.As(err, new(*share.FullError)) {
 		// The client has finished, or has sent a malformed frame. Deliver the remaining replies

@@ -57,17 +57,24 @@ const flushTimeout = 100 * time.Millisecond
 // flushBuffered sends the buffered frames. It first waits for space: otherwise the client would be cut off as a slow reader, and the
 // same would happen on its next connection.
 func (c *Caller) flushBuffered(ctx context.Context) {
-	for range flushTimeout / time.Millisecond {
-		if c.out.Pending() < maxUnsentBytes || !c.server.sleep(ctx, time.Millisecond) {
-			break
-		}
-	}
+	c.awaitSpace(ctx, flushTimeout)
 	c.order.mu.Lock()
 	defer c.order.mu.Unlock()
 	for _, f := range c.order.buffered {
 		c.send(f)
 	}
 	c.order.buffering, c.order.buffered = false, nil
+}
+
+// awaitSpace returns when the sink would accept a frame, or after timeout.
+func (c *Caller) awaitSpace(ctx context.Context, timeout time.Duration) {
+	for waited := time.Duration(0); waited < timeout && c.out.Pending() >= maxUnsentBytes; {
+		pause := time.Millisecond + waited/8
+		if !c.server.sleep(ctx, pause) {
+			return
+		}
+		waited += pause
+	}
 }
 
 // expect registers the request, so that the answer that is pushed in log order carries its ID.

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/assert"
@@ -160,5 +161,25 @@ func TestEventsFollowAStateThatFillsTheOutlet(t *testing.T) {
 		p.clocks.Mono.AfterFunc(flushTimeout/2, func() { _, _ = io.Copy(io.Discard, in) })
 		c.flushBuffered(t.Context())
 		require.NoError(t, c.out.Err())
+	})
+}
+
+// The states of a client's sessions need not fit into its stream together, however slow its link is.
+func TestStatesWaitForSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPushing()
+		p.clocks.Mono, p.logger = clockwork.NewRealClock(), slog.New(slog.DiscardHandler)
+		in, out := io.Pipe()
+		c := p.newCaller(&conn{account: p.shares.Enter("p")}, piped{transport.NewFrameWriter(out, maxUnsentBytes)})
+		defer c.out.end(io.ErrClosedPipe)
+		defer in.Close()
+		p.clocks.Mono.AfterFunc(time.Second, func() { _, _ = io.Copy(io.Discard, in) })
+		var errs []error
+		state := &row{answer: func(*request) { errs = append(errs, c.out.TryEnqueue(make([]byte, maxUnsentBytes))) }}
+		for range 3 {
+			q := &request{Caller: c, ctx: t.Context(), row: state}
+			q.answerState(bySession, 0)
+		}
+		require.Equal(t, []error{nil, nil, nil}, errs)
 	})
 }

@@ -95,12 +95,29 @@ func (q *request) read() {
 		q.fail(problem)
 	case isSearch(q.frame):
 		q.answerSearch(counted)
+	case q.row.cost == bySession:
+		q.answerState(class, counted)
 	case class == large:
 		q.answerLarge(counted)
 	case class == search:
 		q.answerRead()
 		q.conn.account.SettleWork(q.searched, counted, q.server.clocks.Mono.Now())
 	default:
+		q.answerRead()
+	}
+}
+
+// answerState answers with a session's state when the caller's earlier states have made room. A client asks for all of them after
+// each reconnection, and they need not fit together. The wait comes before that for a slot, which others need.
+func (q *request) answerState(class cost, counted time.Duration) {
+	q.order.stateLock <- struct{}{}
+	defer func() { <-q.order.stateLock }()
+	if q.inbox == nil {
+		q.awaitSpace(q.ctx, writeTimeout)
+	}
+	if class == large {
+		q.answerLarge(counted)
+	} else {
 		q.answerRead()
 	}
 }
@@ -194,8 +211,6 @@ func remaining(until, now engine.LogTime) int64 {
 // sessionState answers from a view, because a session may hold 100,000 locks. The answer is sent at that view's position among the
 // session's events. The node applies further entries while it is prepared and encoded.
 func sessionState(q *request) {
-	q.order.stateLock <- struct{}{}
-	defer func() { <-q.order.stateLock }()
 	var view *engine.View
 	q.server.replica.Locked(func(e *engine.Engine) {
 		view = e.View()

@@ -3,6 +3,8 @@ package serve
 import (
 	"cmp"
 	"context"
+	"errors"
+	"io"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -114,15 +116,20 @@ func (c *Caller) copyResponses(r *relay) {
 		// The next leader does not know the bindings of this one. The client has to present its
 		// secrets again, and so learns where its events resume.
 		probe.Reached(probe.ServeRelayEnded)
-		c.out.end(errRelayEnded)
+		if c.out.Err() == nil {
+			c.out.end(errRelayEnded)
+		}
 	}()
 	for {
 		payload, err := r.out.Read()
+		if errors.Is(err, io.EOF) && c.inbox == nil { // the leader has drained the stream
+			c.endOnError(errOverflow)
+		}
 		if err != nil {
 			return
 		}
 		if c.conn.slowReader(c.out) {
-			c.endOnError(transport.ErrFull)
+			c.endOnError(errSlowReader)
 			return
 		}
 		if err := c.out.TryEnqueue(payload); err != nil {
