@@ -25,6 +25,7 @@ type rule struct {
 var rules = []rule{
 	{"internal/probe", []string{}, "every package imports probe, so it imports none"},
 	{"engine", []string{"engine/...", "internal/probe"}, "the engine is a pure function of its log"},
+	{"engine/routes", []string{}, "clients and engines share the table of routes, so it imports neither"},
 	{"api", []string{}, "every package may import the protocol, so it imports none"},
 	{
 		"transport",
@@ -41,10 +42,10 @@ var rules = []rule{
 	{"internal/configfile", []string{}, "it knows no options"},
 	{"internal/clientfile", []string{"transport", "internal/configfile"}, "it knows the format of one file, and no connection"},
 	{"internal/locate", []string{"transport", "internal/configfile", "internal/clientfile"}, "it finds a cluster and does not connect"},
-	{"client/clienttest", []string{"client/...", "nodes/...", "transport/..."}, "it connects clients to real nodes, for tests"},
+	{"client/clienttest", []string{"client/...", "engine/...", "nodes/...", "transport/..."}, "it connects clients to real nodes, for tests"},
 	{
 		"client",
-		[]string{"client/...", "internal/...", "api/...", "transport/...", "internal/probe"},
+		[]string{"client/...", "internal/...", "api/...", "transport/...", "engine/routes"},
 		"a client sees the service through its protocol only",
 	},
 	{"linearizability", []string{"linearizability/..."}, "an oracle that shares code with what it checks proves nothing"},

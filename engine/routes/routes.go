@@ -1,0 +1,198 @@
+package routes
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sort"
+)
+
+// Route names the owner of a range.
+type Route struct {
+	Range
+	Cluster string `json:"cluster"`
+	// Number comes from a token counter. It rises with every change of the owner, and exceeds all tokens and versions that earlier owners
+	// have issued for the range. It is 0 for a range that has always had this owner.
+	Number uint64 `json:"number,string"`
+}
+
+func (r Route) sameOwner(s Route) bool { return r.Cluster == s.Cluster && r.Number == s.Number }
+
+// Routes gives each path one route, or is empty. It is sorted by prefix and slot, and so begins with the route of Root.
+type Routes []Route
+
+// of returns the routes of a namespace: its own, or else that of Root.
+func (rs Routes) of(namespace string) Routes {
+	from := sort.Search(len(rs), func(i int) bool { return rs[i].Prefix >= namespace })
+	to := sort.Search(len(rs), func(i int) bool { return rs[i].Prefix > namespace })
+	if from == to {
+		return rs[:min(1, len(rs))]
+	}
+	return rs[from:to]
+}
+
+// at returns the route of a slot among those of one namespace.
+func (rs Routes) at(slot uint32) Route {
+	if len(rs) == 0 {
+		return Route{}
+	}
+	return rs[sort.Search(len(rs)-1, func(i int) bool { return rs[i].end() > slot })]
+}
+
+// Find returns the route of a path. It returns the zero Route if there are no routes.
+func (rs Routes) Find(path string) Route {
+	own := rs.of(Namespace(path))
+	if len(own) > 1 {
+		return own.at(Slot(path))
+	}
+	return own.at(0)
+}
+
+// IsSpread reports whether a namespace is divided into slots.
+func (rs Routes) IsSpread(namespace string) bool { return rs.of(namespace).at(0).Slots != 0 }
+
+// Below returns the routes of the paths at and below a prefix. Only "/" and a spread namespace can have several.
+func (rs Routes) Below(prefix string) Routes {
+	switch {
+	case prefix == Root || len(rs) == 0:
+		return rs
+	case prefix == Namespace(prefix):
+		return rs.of(prefix)
+	}
+	return Routes{rs.Find(prefix)}
+}
+
+// In returns the routes of the paths of a range, cut to that range.
+func (rs Routes) In(r Range) Routes {
+	var in Routes
+	for _, route := range rs.of(r.Prefix) {
+		first, end := max(route.First, r.First), min(route.end(), r.end())
+		if first >= end {
+			continue
+		}
+		route.Prefix = r.Prefix
+		if route.Slots != 0 || r.Slots != 0 {
+			route.First, route.Slots = first, end-first
+		}
+		in = append(in, route)
+	}
+	return in
+}
+
+// Contains reports whether a range has a path.
+func (rs Routes) Contains(r Range, path string) bool {
+	if r.Prefix == Root {
+		return rs.Find(path).Prefix == Root
+	}
+	return Namespace(path) == r.Prefix && (r.Slots == 0 || r.hasSlot(Slot(path)))
+}
+
+// OwnedBy returns those of the routes that lead to a cluster.
+func (rs Routes) OwnedBy(cluster string) []Route {
+	return slices.DeleteFunc(slices.Clone(rs), func(r Route) bool { return r.Cluster != cluster })
+}
+
+// Owners returns the sorted names of the clusters to which the routes lead.
+func (rs Routes) Owners() []string {
+	return distinct(rs, func(r Route) string { return r.Cluster })
+}
+
+// Prefixes returns Root, and the namespaces that have routes of their own.
+func (rs Routes) Prefixes() []string {
+	return distinct(rs, func(r Route) string { return r.Prefix })
+}
+
+func distinct(rs Routes, field func(Route) string) []string {
+	all := make([]string, len(rs))
+	for i, r := range rs {
+		all[i] = field(r)
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+func (rs Routes) highest() (number uint64) {
+	for _, r := range rs {
+		number = max(number, r.Number)
+	}
+	return number
+}
+
+// With returns the routes in which one range has a new route. If that has slots, the namespace is spread from now on.
+func (rs Routes) With(route Route) Routes {
+	var next Routes
+	for _, prefix := range slices.Concat(rs, Routes{route}).Prefixes() {
+		old, changes := rs.of(prefix), prefix == route.Prefix
+		next = next.extend(prefix, rs.IsSpread(prefix) || changes && route.Slots != 0, func(slot uint32) Route {
+			if changes && route.hasSlot(slot) {
+				return route
+			}
+			return old.at(slot)
+		})
+	}
+	return next
+}
+
+// Merge gives each path the route with the higher number, and that of rs if the numbers are equal. A narrower range has no
+// precedence, because a restore may have undone its move.
+func (rs Routes) Merge(others Routes) Routes {
+	return rs.MergeFunc(others, func(_, newest Route) Route { return newest })
+}
+
+// MergeFunc is like Merge, but lets choose decide on each route. choose gets the route that some paths have in rs, and the one that Merge
+// would give them. Only their clusters and numbers count.
+func (rs Routes) MergeFunc(others Routes, choose func(old, newest Route) Route) Routes {
+	var next Routes
+	for _, prefix := range slices.Concat(rs, others).Prefixes() {
+		mine, theirs := rs.of(prefix), others.of(prefix)
+		// Spreading draws no number, because that would raise the floors beside current holders. So it wins a tie.
+		order := cmp.Compare(mine.highest(), theirs.highest())
+		spread := order >= 0 && rs.IsSpread(prefix) || order <= 0 && others.IsSpread(prefix)
+		next = next.extend(prefix, spread, func(slot uint32) Route {
+			old, other := mine.at(slot), theirs.at(slot)
+			if len(mine) == 0 || other.Number > old.Number {
+				return choose(old, other)
+			}
+			return choose(old, old)
+		})
+	}
+	return next
+}
+
+// extend appends the routes of the next prefix, in their shortest form.
+func (rs Routes) extend(prefix string, spread bool, routeOf func(slot uint32) Route) Routes {
+	if !spread {
+		route := routeOf(0)
+		route.Range = Range{Prefix: prefix}
+		if len(rs) > 0 && route.sameOwner(rs[0]) {
+			return rs
+		}
+		return append(rs, route)
+	}
+	for slot := range uint32(Slots) {
+		route := routeOf(slot)
+		route.Range = Range{Prefix: prefix, First: slot, Slots: 1}
+		if slot > 0 && route.sameOwner(rs[len(rs)-1]) {
+			rs[len(rs)-1].Slots++
+		} else {
+			rs = append(rs, route)
+		}
+	}
+	return rs
+}
+
+func (rs Routes) validate() error {
+	var previous Range
+	for i, r := range rs {
+		if err := r.Validate(); err != nil {
+			return err
+		}
+		begins := r.Prefix > previous.Prefix && r.First == 0 && previous.end() == Slots
+		continues := r.Prefix == previous.Prefix && r.First == previous.end()
+		if !begins && !continues || i == 0 && r.Prefix != Root || i == len(rs)-1 && r.end() != Slots {
+			return fmt.Errorf("the routes are out of order, overlap or have a gap at %v", r.Range)
+		}
+		previous = r.Range
+	}
+	return nil
+}

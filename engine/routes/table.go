@@ -1,0 +1,114 @@
+package routes
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+const (
+	// MaxNamespaces bounds the namespaces with routes of their own, and MaxSpread those of them that are spread.
+	MaxNamespaces = 1024
+	MaxSpread     = 16
+
+	// maxBytes lets a table fit into one request. rowBytes covers the numbers of a route or a cluster.
+	maxBytes = 768 << 10
+	rowBytes = 32
+	// maxCounter keeps tokens within 53 bits.
+	maxCounter = 1<<53 - 1<<40
+)
+
+// Table is what one cluster knows of its federation. It is the truth about the cluster's own ranges, and a hint about the others.
+type Table struct {
+	Federation string `json:"federation"`
+	// Cluster is the cluster whose table it is.
+	Cluster string `json:"cluster"`
+	// Confirmed is false while the cluster is new, wiped or restored. It then serves no path.
+	Confirmed bool `json:"confirmed"`
+	// Counter is the cluster's last token when the table was read. Only operators get it.
+	Counter  uint64   `json:"counter,string"`
+	Clusters Clusters `json:"clusters"`
+	Routes   Routes   `json:"routes"`
+}
+
+// Self returns the cluster whose table it is.
+func (t *Table) Self() Cluster {
+	self, _ := t.Clusters.Find(t.Cluster)
+	return self
+}
+
+// Owns reports whether the table's cluster serves the paths of a route.
+func (t *Table) Owns(r Route) bool { return t.Confirmed && r.Cluster == t.Cluster }
+
+// Serves reports whether the table's cluster serves a path. A cluster whose table is nil serves all.
+func (t *Table) Serves(path string) bool { return t == nil || t.Owns(t.Routes.Find(path)) }
+
+// ServesAll reports whether the table's cluster serves all paths at and below a prefix. t may be nil.
+func (t *Table) ServesAll(prefix string) bool {
+	return t == nil || t.Confirmed && !slices.ContainsFunc(t.Routes.Below(prefix), func(r Route) bool { return !t.Owns(r) })
+}
+
+// Validate returns what is wrong with the table, or nil. Whoever receives a table must validate it before using it.
+func (t *Table) Validate() error {
+	if err := cmp.Or(ValidateName("federation", t.Federation), t.Clusters.Validate(), t.Routes.validate()); err != nil {
+		return err
+	}
+	for _, name := range append(t.Routes.Owners(), t.Cluster) {
+		if _, found := t.Clusters.Find(name); !found {
+			return fmt.Errorf("the table does not list cluster %.64q", name)
+		}
+	}
+	switch {
+	case t.Confirmed && len(t.Routes) == 0:
+		return fmt.Errorf("the table of %s is confirmed, but has no routes", t.Cluster)
+	case t.bytes() > maxBytes:
+		return fmt.Errorf("the table would have %d bytes, at most %d are allowed: use fewer routes, or shorter names", t.bytes(), maxBytes)
+	case t.Highest() > maxCounter:
+		return fmt.Errorf("the number %d leaves no room for tokens, which have 53 bits", t.Highest())
+	}
+	return nil
+}
+
+func (t *Table) bytes() (n int) {
+	for _, r := range t.Routes {
+		n += rowBytes + len(r.Prefix) + len(r.Cluster)
+	}
+	for _, c := range t.Clusters {
+		n += rowBytes + len(c.Name) + len(strings.Join(c.Addresses, ", "))
+	}
+	return n
+}
+
+// Highest returns the highest number that the table's cluster is known to have seen.
+func (t *Table) Highest() uint64 { return max(t.Counter, t.Routes.highest()) }
+
+// Change is a change of one cluster's table.
+type Change struct {
+	// Before is nil for the cluster's first table.
+	Before, After *Table
+}
+
+// Concerns reports whether the cluster has begun or ceased to serve a path at or below a prefix.
+func (c *Change) Concerns(prefix string) bool {
+	if c.Before == nil {
+		return !c.After.ServesAll(prefix)
+	}
+	differs := func(before, after Route) bool { return c.Before.Owns(before) != c.After.Owns(after) }
+	if prefix != Namespace(prefix) {
+		return differs(c.Before.Routes.Find(prefix), c.After.Routes.Find(prefix))
+	}
+	prefixes := []string{prefix}
+	if prefix == Root {
+		prefixes = slices.Concat(c.Before.Routes, c.After.Routes).Prefixes()
+	}
+	for _, namespace := range prefixes {
+		before, after := c.Before.Routes.of(namespace), c.After.Routes.of(namespace)
+		for _, r := range slices.Concat(before, after) {
+			if differs(before.at(r.First), after.at(r.First)) {
+				return true
+			}
+		}
+	}
+	return false
+}
