@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/jonboulle/clockwork"
+
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/transport"
 )
@@ -16,7 +18,7 @@ type adminBackend struct {
 	session *Session
 }
 
-// AdminBackend is for package admin only, and may change in any version. Call admin.New instead.
+// AdminBackend is for packages admin and federation only, and may change in any version. Call admin.New instead.
 func (c *Client) AdminBackend() adminBackend { return adminBackend{client: c} }
 
 // AdminBackend is for package admin only, and may change in any version. Call admin.InSession instead.
@@ -27,6 +29,14 @@ func (b adminBackend) Agent() string { return b.client.cfg.Agent }
 func (b adminBackend) Now() time.Time { return b.client.deps.Clocks.Wall() }
 
 func (adminBackend) ReadInfo(m *lockstepv1.ReadInfo) ReadInfo { return readInfo(m) }
+
+func (adminBackend) LockInfo(m *lockstepv1.Lock) LockInfo { return lockInfo(m) }
+
+func (b adminBackend) Clock() clockwork.Clock { return b.client.mono() }
+
+func (b adminBackend) Dial(cluster string, addresses []string) (*Client, error) {
+	return b.client.dialCluster(cluster, addresses)
+}
 
 func (adminBackend) CheckString(op, name, s string) error {
 	if wrong := checkString(name, s); wrong != "" {

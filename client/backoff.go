@@ -23,6 +23,13 @@ type rng struct {
 	rng *rand.Rand
 }
 
+// Uint64 implements rand.Source.
+func (d *rng) Uint64() uint64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.rng.Uint64()
+}
+
 // draw returns a uniformly distributed number in [0, n).
 func (d *rng) draw(n int64) int64 {
 	d.mu.Lock()

@@ -100,6 +100,9 @@ const (
 	ReasonCircuitOpen Reason = "the service is down, and the circuit breaker is open"
 	// ReasonTooStale: the node cannot show that its state is as fresh as ReadStale requires.
 	ReasonTooStale Reason = "the node's state is too stale"
+	// ReasonMoving: the path is moving to another cluster of the federation, or no cluster serves it until an operator
+	// runs "lockstep routes sync".
+	ReasonMoving Reason = "no cluster serves the path at the moment"
 	// ReasonCompacted: the service no longer keeps the events that a watch asked for. Watch yields
 	// it as a *CompactedError with a new listing.
 	ReasonCompacted Reason = "the requested events have been compacted"
@@ -135,6 +138,14 @@ const (
 	ReasonNamespaceInUse Reason = "the namespace is in use"
 	// ReasonMembership: the cluster refuses the change to its members.
 	ReasonMembership Reason = "the membership change was refused"
+	// ReasonMoved: another cluster of the federation owns the path. Error.Limit names it.
+	ReasonMoved Reason = "the path has moved"
+	// ReasonApart: the request needs locks of different clusters or slots.
+	ReasonApart Reason = "the locks cannot be taken together"
+	// ReasonSpread: the path is a spread namespace, which has no lock and no value.
+	ReasonSpread Reason = "no cluster owns the path"
+	// ReasonRoutes: the change of a federation's routes is not possible now.
+	ReasonRoutes Reason = "the routes cannot change"
 	// ReasonWrongCluster: the endpoint belongs to another cluster than the configured one.
 	ReasonWrongCluster Reason = "the endpoint belongs to another cluster"
 	// ReasonVersion: the client and the node have no protocol version in common.

@@ -67,6 +67,8 @@ const (
 	EventTTLChanged EventKind = 23
 	// EventExtended: Path, Session, Owner, Mode, Token, Until (the new end of the hold).
 	EventExtended EventKind = 27
+	// EventRoutesSet: Path ("/" or a namespace), Session, Principal.
+	EventRoutesSet EventKind = 28
 )
 
 var eventKindNames = []string{
@@ -96,6 +98,7 @@ var eventKindNames = []string{
 	EventLeftBehind:       "left behind",
 	EventTTLChanged:       "ttl changed",
 	EventExtended:         "extended",
+	EventRoutesSet:        "routes set",
 }
 
 var endReasonNames = []string{

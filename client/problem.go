@@ -146,6 +146,11 @@ var refusals = map[lockstepv1.Reason]struct {
 	lockstepv1.Reason_REASON_TIMED_OUT:          {ErrTimeout, ""},
 	lockstepv1.Reason_REASON_SECRET_REUSED:      {ErrInvalid, ""},
 	lockstepv1.Reason_REASON_CANCELLED:          {ErrTimeout, ""},
+	lockstepv1.Reason_REASON_MOVED:              {ErrInvalid, ReasonMoved},
+	lockstepv1.Reason_REASON_MOVING:             {ErrUnavailable, ReasonMoving},
+	lockstepv1.Reason_REASON_APART:              {ErrInvalid, ReasonApart},
+	lockstepv1.Reason_REASON_SPREAD:             {ErrInvalid, ReasonSpread},
+	lockstepv1.Reason_REASON_ROUTES:             {ErrInvalid, ReasonRoutes},
 	// The request was decided long ago, and the service has forgotten the answer.
 	lockstepv1.Reason_REASON_SEQUENCE_ACKNOWLEDGED: {ErrOutcomeUnknown, ""},
 }

@@ -57,7 +57,8 @@ func (x codec) header(st *state, n *recordCounts) codec {
 		}
 	}
 	x = x.waiter(&st.recheck.next).waiter(&st.recheck.again).waiter(&st.requeued.next).waiter(&st.requeued.again)
-	return x.bool(&n.acl).uint(&n.left).uint(&n.sessions).uint(&n.locks).uint(&n.waiters).uint(&n.pendingChecks).uint(&n.receipts)
+	x = x.bool(&n.acl).uint(&n.left).uint(&n.sessions).uint(&n.locks).uint(&n.waiters).uint(&n.pendingChecks).uint(&n.receipts)
+	return x.federation(st)
 }
 
 func (x codec) allRules(st *state) codec {

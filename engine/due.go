@@ -85,5 +85,8 @@ func (e *Engine) NextDue() (LogTime, bool) {
 	if at := (e.time/searchInterval + 1) * searchInterval; searches && (!found || at < due) {
 		due, found = at, true
 	}
+	if d := e.Draining(); d.Number != 0 && (!found || d.Until < due) {
+		due, found = d.Until, true
+	}
 	return due, found
 }

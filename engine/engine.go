@@ -143,6 +143,7 @@ func (e *Engine) Apply(entry Entry) Outcome {
 // catchUp does the work that time or earlier entries have left. before is the log time of the previous entry.
 func (e *Engine) catchUp(before LogTime) {
 	e.beginTakeoverWaits()
+	e.lapseDrain()
 	e.step(e.settle)
 	e.step(e.fireDue)
 	e.step(e.freePending)

@@ -1,6 +1,10 @@
 package engine
 
-import "time"
+import (
+	"time"
+
+	"lockstep/engine/routes"
+)
 
 // EventKind numbers the kinds of events as lockstep.v1.EventKind does. The comment of each kind
 // lists the fields that are set. Node and Principal are in Event.Name.
@@ -70,6 +74,8 @@ type Event struct {
 	Revoker *Revoker
 	// Source is that of the request, or nil. It is set when a wait or a grant begins or ends, and with conversions.
 	Source *Source
+	// Routes is set with EventRoutesSet.
+	Routes *routes.Change
 }
 
 // Client names the client that opened a session. It is immutable.

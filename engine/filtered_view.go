@@ -41,9 +41,24 @@ func (s *FilteredView) Index() uint64 { return s.view.Index() }
 // Time returns the log time.
 func (s *FilteredView) Time() LogTime { return s.view.Time() }
 
-// below yields the readable locks at and below prefix in the order of View.Locks. Its cost does not
-// depend on the other locks.
+// below is readable without the paths of other clusters. These may have values before and after a move, and locks after a restore.
 func (s *FilteredView) below(prefix, from string) iter.Seq2[string, *lock] {
+	table := s.view.Routes()
+	if table == nil {
+		return s.readable(prefix, from)
+	}
+	return func(yield func(string, *lock) bool) {
+		for path, l := range s.readable(prefix, from) {
+			if table.Serves(path) && !yield(path, l) {
+				return
+			}
+		}
+	}
+}
+
+// readable yields the readable locks at and below prefix in the order of View.Locks. Its cost does not
+// depend on the other locks.
+func (s *FilteredView) readable(prefix, from string) iter.Seq2[string, *lock] {
 	if s.ReadsAll() {
 		return s.view.below(prefix, from)
 	}
@@ -73,7 +88,7 @@ func (s *FilteredView) Parts(prefix, after string, limit int) iter.Seq[LockInfo]
 
 // Lock is like View.Lock.
 func (s *FilteredView) Lock(path string) (LockInfo, bool) {
-	if !s.Reads(path) {
+	if !s.Reads(path) || !s.view.Routes().Serves(path) {
 		return LockInfo{}, false
 	}
 	return s.view.Lock(path)

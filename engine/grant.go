@@ -43,7 +43,7 @@ func (e *Engine) giveSeveral(s *session, w *waiter) {
 // these places.
 func (e *Engine) reach(places []place) Token {
 	e.reached = e.reached[:0]
-	floor := Token(0)
+	floor := e.routeFloor(places[len(places)-1].path)
 	for _, p := range places {
 		l := e.lockAt(p.path)
 		floor = max(floor, l.floor(p.mode))

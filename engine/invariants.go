@@ -50,6 +50,7 @@ var invariants = []invariant{
 	{name: "DeadlinesIndexed", waiter: waitDeadlineIndexed},
 	{name: "IndexesMatchTheState", whole: indexesMatchTheState},
 	{name: "UsersAreCharged", whole: usersAreCharged},
+	{name: "RoutesWellFormed", whole: routesWellFormed},
 	{name: "DigestIsTheSum", whole: digestIsTheSum},
 }
 

@@ -16,6 +16,9 @@ func (e *Engine) changeKeys(c *ChangeKeys) Result {
 	if r, repeated := e.receiptOf(c.SecretHash); repeated {
 		probe.Reached(probe.EngineRepeatedKeys)
 		defer e.forgetUser(u)
+		if refusal := e.checkRoutes(nil, c); refusal != nil && r.reason != keysChanged.reason {
+			return cmp.Or(e.hidesKeys(u, c), refusal) // the states of the keys would be those of a cluster that does not own them
+		}
 		return cmp.Or(e.hidesKeys(u, c), e.keys(c, r.reason == keysChanged.reason))
 	}
 	if answer := e.validateKeys(u, c); answer != nil {

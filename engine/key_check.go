@@ -25,13 +25,16 @@ func (e *Engine) DryRun(c *ChangeKeys) (answer Result, needsLog bool) {
 func (e *Engine) Admits(c *ChangeKeys) bool {
 	u, k := e.userOf(c.Principal), &c.Keys[0]
 	defer e.forgetUser(u)
-	return len(c.Keys) == 1 && k.Action == KeyPut && k.Token == 0 &&
+	return len(c.Keys) == 1 && k.Action == KeyPut && k.Token == 0 && e.checkRoutes(nil, c) == nil &&
 		e.hidesKeys(u, c) == nil && e.checkKeyAction(u, nil, k) == nil && e.checkKeyCapacity(u, c) == nil
 }
 
 // validateKeys returns the answer to a command that changes nothing. If it returns nil, all changes are possible together.
 func (e *Engine) validateKeys(u *user, c *ChangeKeys) Result {
 	if refusal := e.hidesKeys(u, c); refusal != nil {
+		return refusal
+	}
+	if refusal := e.checkRoutes(nil, c); refusal != nil {
 		return refusal
 	}
 	var refusal Result

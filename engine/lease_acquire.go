@@ -100,11 +100,14 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 	if s, found := e.findLease(c.SecretHash); found {
 		return e.acquireAgain(s, c)
 	}
+	e.leasing = c.acquire()
+	if refusal := e.checkLeaseRoutes(c.Principal, &e.leasing); refusal != nil {
+		return refusal
+	}
 	u, refusal := e.userWithCapacity(c.Principal, memoryOfLease)
 	if refusal != nil {
 		return refusal
 	}
-	e.leasing = c.acquire()
 	s, request := e.beginLease(u, c.Label, c.SecretHash, c.Hold, lease{request: e.fingerprintOf(c), path: c.Path}), &e.leasing
 	result := e.forbidden(s, request)
 	if result == nil {

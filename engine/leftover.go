@@ -100,7 +100,8 @@ func (s *FilteredView) Leftovers(prefix string, after Leftover) iter.Seq2[Leftov
 				if l.Path >= span.To {
 					break
 				}
-				if l != after && !yield(l, principal) {
+				foreign := l.Kind != LeftoverRules && !s.view.Routes().Serves(l.Path)
+				if l != after && !foreign && !yield(l, principal) {
 					return
 				}
 			}

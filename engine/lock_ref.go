@@ -19,7 +19,7 @@ func (s *FilteredView) Scan(prefix string) iter.Seq2[string, LockRef] {
 // Ref returns the lock at a path, if Scan would yield it.
 func (s *FilteredView) Ref(path string) (LockRef, bool) {
 	l, found := s.view.locks.Get(path)
-	if !found || !s.Reads(path) {
+	if !found || !s.Reads(path) || !s.view.Routes().Serves(path) {
 		return LockRef{}, false
 	}
 	return LockRef{l}, true

@@ -108,6 +108,32 @@ func (*ChangeKeys) Kind() CommandKind { return KindChangeKeys }
 
 func (*ChangeKeys) header() *Request { return nil }
 
+// Kind returns KindRequireRoutes.
+func (*RequireRoutes) Kind() CommandKind { return KindRequireRoutes }
+
+func (*RequireRoutes) header() *Request { return nil }
+
+// Kind returns KindInitRoutes.
+func (*InitRoutes) Kind() CommandKind { return KindInitRoutes }
+
+// Kind returns KindSetClusters.
+func (*SetClusters) Kind() CommandKind { return KindSetClusters }
+
+// Kind returns KindSetRoutes.
+func (*SetRoutes) Kind() CommandKind { return KindSetRoutes }
+
+// Kind returns KindSpread.
+func (*Spread) Kind() CommandKind { return KindSpread }
+
+// Kind returns KindDrain.
+func (*Drain) Kind() CommandKind { return KindDrain }
+
+// Kind returns KindGiveRange.
+func (*GiveRange) Kind() CommandKind { return KindGiveRange }
+
+// Kind returns KindCopyValues.
+func (*CopyValues) Kind() CommandKind { return KindCopyValues }
+
 // The kinds of commands. The struct of the same name describes each.
 const (
 	KindBecomeLeader        CommandKind = 1
@@ -136,6 +162,14 @@ const (
 	KindExtendLease         CommandKind = 25
 	KindReleaseLease        CommandKind = 26
 	KindChangeKeys          CommandKind = 27
+	KindRequireRoutes       CommandKind = 28
+	KindInitRoutes          CommandKind = 29
+	KindSetClusters         CommandKind = 30
+	KindSetRoutes           CommandKind = 31
+	KindSpread              CommandKind = 32
+	KindDrain               CommandKind = 33
+	KindGiveRange           CommandKind = 34
+	KindCopyValues          CommandKind = 35
 )
 
 var commandKindNames = []string{
@@ -165,6 +199,14 @@ var commandKindNames = []string{
 	KindExtendLease:         "extend lease",
 	KindReleaseLease:        "release lease",
 	KindChangeKeys:          "change keys",
+	KindRequireRoutes:       "require routes",
+	KindInitRoutes:          "init routes",
+	KindSetClusters:         "set clusters",
+	KindSetRoutes:           "set routes",
+	KindSpread:              "spread",
+	KindDrain:               "drain",
+	KindGiveRange:           "give range",
+	KindCopyValues:          "copy values",
 }
 
 var newCommand = [...]func() Command{
@@ -194,6 +236,14 @@ var newCommand = [...]func() Command{
 	KindExtendLease:         func() Command { return new(ExtendLease) },
 	KindReleaseLease:        func() Command { return new(ReleaseLease) },
 	KindChangeKeys:          func() Command { return new(ChangeKeys) },
+	KindRequireRoutes:       func() Command { return new(RequireRoutes) },
+	KindInitRoutes:          func() Command { return new(InitRoutes) },
+	KindSetClusters:         func() Command { return new(SetClusters) },
+	KindSetRoutes:           func() Command { return new(SetRoutes) },
+	KindSpread:              func() Command { return new(Spread) },
+	KindDrain:               func() Command { return new(Drain) },
+	KindGiveRange:           func() Command { return new(GiveRange) },
+	KindCopyValues:          func() Command { return new(CopyValues) },
 }
 
 // body encodes a command without its request header.
@@ -251,6 +301,22 @@ func (x codec) body(v Command) codec {
 		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Path).token(&v.Token)
 	case *ChangeKeys:
 		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Label).keyChanges(&v.Keys).bool(&v.IsRetry)
+	case *RequireRoutes:
+		return x.string(&v.Federation).string(&v.Cluster)
+	case *InitRoutes:
+		return x.string(&v.Federation).string(&v.Cluster)
+	case *SetClusters:
+		return x.string(&v.Federation).clusters(&v.Clusters)
+	case *SetRoutes:
+		return x.table(&v.Table).bool(&v.Confirm)
+	case *Spread:
+		return x.string(&v.Path)
+	case *Drain:
+		return x.pathRange(&v.Range).string(&v.To).token(&v.Number).duration(&v.For)
+	case *GiveRange:
+		return x.token(&v.Number).uint(&v.Digest)
+	case *CopyValues:
+		return x.pathRange(&v.Range).token(&v.Number).copiedValues(&v.Values)
 	default:
 		bug("%T is an unknown type", v)
 		return x
@@ -286,6 +352,8 @@ func (e *Engine) decide(v Command) Result {
 		return e.releaseLease(v)
 	case *ChangeKeys:
 		return e.changeKeys(v)
+	case *RequireRoutes:
+		return e.requireRoutes(v)
 	default:
 		bug("%T is an unknown type", v)
 		return nil
@@ -321,6 +389,20 @@ func (e *Engine) perform(s *session, v Command) Result {
 		return e.setACL(s, v)
 	case *Extend:
 		return e.extend(s, v)
+	case *InitRoutes:
+		return e.initRoutes(s, v)
+	case *SetClusters:
+		return e.setClusters(s, v)
+	case *SetRoutes:
+		return e.setRoutes(s, v)
+	case *Spread:
+		return e.spread(s, v)
+	case *Drain:
+		return e.drain(s, v)
+	case *GiveRange:
+		return e.giveRange(s, v)
+	case *CopyValues:
+		return e.copyValues(s, v)
 	default:
 		bug("%T is an unknown type", v)
 		return nil
@@ -353,6 +435,8 @@ func (*ValueSet) kept() keptKind { return 7 }
 
 func (*Revoked) kept() keptKind { return 16 }
 
+func (*Drained) kept() keptKind { return 17 }
+
 var newKept = [...]func() Result{
 	1:  func() Result { return new(Done) },
 	2:  func() Result { return new(Granted) },
@@ -362,6 +446,7 @@ var newKept = [...]func() Result{
 	6:  func() Result { return new(Refused) },
 	7:  func() Result { return new(ValueSet) },
 	16: func() Result { return new(Revoked) },
+	17: func() Result { return new(Drained) },
 }
 
 // keptBody encodes an answer without its kind.
@@ -383,6 +468,8 @@ func (x codec) keptBody(v Result) codec {
 		return x.version(&v.Version).position(&v.Position)
 	case *Revoked:
 		return x.uint(&v.Number).position(&v.Position)
+	case *Drained:
+		return x.token(&v.Number).position(&v.Position)
 	default:
 		bug("%T is an unknown type", v)
 		return x
@@ -465,6 +552,9 @@ const (
 	// EventExtended: Path, Session, Owner, Mode, Token, Until (the new end of the hold).
 	// Only a key can get an earlier end, or none.
 	EventExtended EventKind = 27
+	// EventRoutesSet: Path ("/" or a namespace), Session, Principal.
+	// The cluster's table of routes has changed.
+	EventRoutesSet EventKind = 28
 )
 
 var eventKindNames = []string{
@@ -494,6 +584,7 @@ var eventKindNames = []string{
 	EventLeftBehind:       "left behind",
 	EventTTLChanged:       "ttl changed",
 	EventExtended:         "extended",
+	EventRoutesSet:        "routes set",
 }
 
 const (
@@ -625,6 +716,16 @@ const (
 	ReasonTimedOut Reason = 35
 	// ReasonSecretReused: The secret was used for a different request.
 	ReasonSecretReused Reason = 36
+	// ReasonMoved: Another cluster of the federation owns the path. limit names it.
+	ReasonMoved Reason = 37
+	// ReasonMoving: The path is moving to another cluster, or limit is "unconfirmed". Retry later; a lease may keep its secret.
+	ReasonMoving Reason = 38
+	// ReasonApart: The locks of the request belong to different clusters or slots.
+	ReasonApart Reason = 39
+	// ReasonSpread: The path is a spread namespace, which has no lock and no value.
+	ReasonSpread Reason = 40
+	// ReasonRoutes: This change of the routes is not possible now. The detail says why.
+	ReasonRoutes Reason = 41
 )
 
 var reasonNames = []string{
@@ -663,4 +764,9 @@ var reasonNames = []string{
 	ReasonLeaseEnded:           "lease ended",
 	ReasonTimedOut:             "timed out",
 	ReasonSecretReused:         "secret reused",
+	ReasonMoved:                "moved",
+	ReasonMoving:               "moving",
+	ReasonApart:                "apart",
+	ReasonSpread:               "spread",
+	ReasonRoutes:               "routes",
 }

@@ -304,3 +304,5 @@ func (a *Refused) String() string {
 	p.duration("retry after", a.RetryAfter)
 	return p.String()
 }
+
+func (a *Drained) String() string { return fmt.Sprintf("drained number=%d", a.Number) }

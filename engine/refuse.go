@@ -138,7 +138,18 @@ func detail(reason Reason, limit string) string {
 	case ReasonQuota:
 		quota, resource, _ := strings.Cut(limit, " ")
 		return "the quota on " + resource + " (" + quota + ") is reached: release some, or ask an operator for a larger quota"
-	case ReasonLockout:
+	case ReasonMoved:
+		return "cluster " + limit + " owns the path: send the request there"
+	case ReasonMoving:
+		if limit == unconfirmed {
+			return "the cluster is new, wiped or restored, and serves no path until an operator confirms it: run `lockstep routes sync`"
+		}
+		return "the path is moving to another cluster: try again in a moment"
+	case ReasonApart:
+		return "the locks belong to different clusters or slots: request them one by one, or give their paths the same {tag}"
+	case ReasonSpread:
+		return "the namespace is spread over clusters, so it has no lock and no value itself: use a path below it"
+	case ReasonLockout, ReasonRoutes:
 		return limit
 	case ReasonTTLChanged:
 		return "the session's TTL has changed in the meantime: use the new one"

@@ -83,6 +83,7 @@ func (e *Engine) Renew(epoch uint64, promised Promises) (*View, error) {
 	e.requeued = round{}
 	e.epoch = epoch
 	e.lastToken = after
+	e.federation = e.federation.unconfirm(after + 1)
 	e.leadership = Leadership{}
 	return e.View(), nil
 }

@@ -19,6 +19,9 @@ func (e *Engine) request(c Command) Result {
 	}
 	result := e.forbidden(s, c)
 	if result == nil {
+		result = e.checkRoutes(s, c)
+	}
+	if result == nil {
 		result = e.performWithOwnBudget(s, c)
 	}
 	if s.state == SessionExpired {

@@ -61,6 +61,8 @@ type state struct {
 	receipts cow.Queue[receipt]
 	// acl is nil if no access control list was ever set.
 	acl *acl
+	// federation is nil if the cluster has no table of routes.
+	federation *federation
 }
 
 func newState(epoch uint64, limits Limits) state {

@@ -32,6 +32,10 @@ func Weight(c Command) int {
 		return request.weight() + len(c.Data)/bytesPerWeight
 	case *ChangeKeys:
 		return c.weight()
+	case *CopyValues:
+		return c.weight()
+	case *SetRoutes, *SetClusters, *GiveRange, *Spread:
+		return weightOfRules
 	case *SetValue:
 		return weightOf(depth(c.Path)) + len(c.Data)/bytesPerWeight
 	case onLock:

@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/engine"
+	"lockstep/engine/routes"
 	"lockstep/nodes/group/detector"
 	"lockstep/nodes/group/expiry"
 	"lockstep/nodes/group/propose"
@@ -41,6 +43,9 @@ type Config struct {
 	Traces string
 	// FirstToken is the first token of a new cluster, at most that of engine.MaxEpoch. 0 takes it from the time of day.
 	FirstToken engine.Token
+	// Federation is the name of the federation that the cluster belongs to, or "". With it, the cluster serves no path without a
+	// confirmed table of routes.
+	Federation string
 
 	// Limits bound the replicated state. They must be the same on all nodes and never change during
 	// the life of a cluster.
@@ -90,6 +95,10 @@ func (c Config) Validate() error {
 	}
 	refuse(c.Listen == "", "Listen is empty")
 	refuse(len(c.Node) > engine.MaxNodeBytes, "Node has %d bytes, more than %d", len(c.Node), engine.MaxNodeBytes)
+	if c.Federation != "" {
+		err := cmp.Or(routes.ValidateName("federation", c.Federation), routes.ValidateName("cluster", c.Cluster))
+		refuse(err != nil, "%v", err)
+	}
 	refuse(c.FirstToken > engine.FirstToken(engine.MaxEpoch), "FirstToken %d is too high", c.FirstToken)
 	refuse(c.StopTimeout <= 0, "StopTimeout %v is not positive", c.StopTimeout)
 	if address, member := c.Members[c.Node]; len(c.Members) > 0 {

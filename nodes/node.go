@@ -144,6 +144,7 @@ func (n *Node) build() error {
 		return err
 	}
 	leaderships := leadership.Config{Propose: cfg.Batches, Confirm: cfg.Rounds, Lengthening: cfg.Lengthening, FirstToken: cfg.FirstToken}
+	leaderships.Federation, leaderships.Cluster = cfg.Federation, cfg.Cluster
 	n.tracker = leadership.New(cfg.Node, leaderships, leadership.Deps{
 		Voters: voters{n}, Clocks: deps.Clocks, Logger: deps.Logger, Observer: deps.Observer,
 		Changed: func() { n.server.LeadershipChanged() }, Operator: n.preferred,
@@ -158,7 +159,7 @@ func (n *Node) build() error {
 		n.replica.Subscribe(tracer)
 	}
 	n.server = serve.New(serve.Deps{
-		Identity: serve.Identity{Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version},
+		Identity: serve.Identity{Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version, Federation: cfg.Federation},
 		Limits:   cfg.Limits, Replica: n.replica, Tracker: n.tracker, Peers: n.peers, Members: n, Operators: n,
 		Clocks: deps.Clocks, Logger: deps.Logger, AddCounts: deps.Observer != nil,
 		RelayBase: deps.Rand.Uint64() >> 1, Certificates: deps.Certificates, Audit: deps.Audit, Bug: deps.Bug,

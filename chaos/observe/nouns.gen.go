@@ -223,6 +223,84 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Keys:    history.ListOf(each(b.ChangeKeys.GetKeys(), keyChangeOf)...),
 			IsRetry: b.ChangeKeys.GetIsRetry(),
 		}
+	case *lockstepv1.ClientFrame_InitRoutes:
+		return history.Command{
+			Kind:         history.CommandInitRoutes,
+			Session:      b.InitRoutes.GetHeader().GetSession(),
+			Incarnation:  b.InitRoutes.GetHeader().GetIncarnation(),
+			Sequence:     b.InitRoutes.GetHeader().GetSequence(),
+			AckedThrough: b.InitRoutes.GetHeader().GetAcknowledgedThrough(),
+			SeenThrough:  positionOf(b.InitRoutes.GetHeader().GetSeenThrough()),
+			Federation:   b.InitRoutes.GetFederation(),
+		}
+	case *lockstepv1.ClientFrame_SetClusters:
+		return history.Command{
+			Kind:         history.CommandSetClusters,
+			Session:      b.SetClusters.GetHeader().GetSession(),
+			Incarnation:  b.SetClusters.GetHeader().GetIncarnation(),
+			Sequence:     b.SetClusters.GetHeader().GetSequence(),
+			AckedThrough: b.SetClusters.GetHeader().GetAcknowledgedThrough(),
+			SeenThrough:  positionOf(b.SetClusters.GetHeader().GetSeenThrough()),
+			Federation:   b.SetClusters.GetFederation(),
+			Clusters:     history.ListOf(each(b.SetClusters.GetClusters(), federatedClusterOf)...),
+		}
+	case *lockstepv1.ClientFrame_SetRoutes:
+		return history.Command{
+			Kind:         history.CommandSetRoutes,
+			Session:      b.SetRoutes.GetHeader().GetSession(),
+			Incarnation:  b.SetRoutes.GetHeader().GetIncarnation(),
+			Sequence:     b.SetRoutes.GetHeader().GetSequence(),
+			AckedThrough: b.SetRoutes.GetHeader().GetAcknowledgedThrough(),
+			SeenThrough:  positionOf(b.SetRoutes.GetHeader().GetSeenThrough()),
+			Table:        routeTableOf(b.SetRoutes.GetTable()),
+			Confirm:      b.SetRoutes.GetConfirm(),
+		}
+	case *lockstepv1.ClientFrame_Spread:
+		return history.Command{
+			Kind:         history.CommandSpread,
+			Session:      b.Spread.GetHeader().GetSession(),
+			Incarnation:  b.Spread.GetHeader().GetIncarnation(),
+			Sequence:     b.Spread.GetHeader().GetSequence(),
+			AckedThrough: b.Spread.GetHeader().GetAcknowledgedThrough(),
+			SeenThrough:  positionOf(b.Spread.GetHeader().GetSeenThrough()),
+			Path:         b.Spread.GetPath(),
+		}
+	case *lockstepv1.ClientFrame_Drain:
+		return history.Command{
+			Kind:         history.CommandDrain,
+			Session:      b.Drain.GetHeader().GetSession(),
+			Incarnation:  b.Drain.GetHeader().GetIncarnation(),
+			Sequence:     b.Drain.GetHeader().GetSequence(),
+			AckedThrough: b.Drain.GetHeader().GetAcknowledgedThrough(),
+			SeenThrough:  positionOf(b.Drain.GetHeader().GetSeenThrough()),
+			Range:        rangeOf(b.Drain.GetRange()),
+			To:           b.Drain.GetTo(),
+			Number:       b.Drain.GetNumber(),
+			For:          time.Duration(b.Drain.GetForNs()),
+		}
+	case *lockstepv1.ClientFrame_CopyValues:
+		return history.Command{
+			Kind:         history.CommandCopyValues,
+			Session:      b.CopyValues.GetHeader().GetSession(),
+			Incarnation:  b.CopyValues.GetHeader().GetIncarnation(),
+			Sequence:     b.CopyValues.GetHeader().GetSequence(),
+			AckedThrough: b.CopyValues.GetHeader().GetAcknowledgedThrough(),
+			SeenThrough:  positionOf(b.CopyValues.GetHeader().GetSeenThrough()),
+			Range:        rangeOf(b.CopyValues.GetRange()),
+			Number:       b.CopyValues.GetNumber(),
+			Values:       history.ListOf(each(b.CopyValues.GetValues(), copiedValueOf)...),
+		}
+	case *lockstepv1.ClientFrame_GiveRange:
+		return history.Command{
+			Kind:         history.CommandGiveRange,
+			Session:      b.GiveRange.GetHeader().GetSession(),
+			Incarnation:  b.GiveRange.GetHeader().GetIncarnation(),
+			Sequence:     b.GiveRange.GetHeader().GetSequence(),
+			AckedThrough: b.GiveRange.GetHeader().GetAcknowledgedThrough(),
+			SeenThrough:  positionOf(b.GiveRange.GetHeader().GetSeenThrough()),
+			Number:       b.GiveRange.GetNumber(),
+			Digest:       b.GiveRange.GetDigest(),
+		}
 	case *lockstepv1.ClientFrame_BindSession:
 		return history.Command{
 			Kind:        history.CommandBindSession,
@@ -384,6 +462,12 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 			Keys:     history.ListOf(each(b.Keys.GetKeys(), keyStateOf)...),
 			Time:     time.Duration(b.Keys.GetTimeNs()),
 			Position: positionOf(b.Keys.GetPosition()),
+		}
+	case *lockstepv1.NodeFrame_Drained:
+		return history.Result{
+			Kind:     history.ResultDrained,
+			Number:   b.Drained.GetNumber(),
+			Position: positionOf(b.Drained.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_Problem:
 		return history.Result{
@@ -570,5 +654,51 @@ func revokedCertificateOf(m *lockstepv1.RevokedCertificate) history.RevokedCerti
 		Principal: m.GetPrincipal(),
 		Serial:    m.GetSerial(),
 		Before:    m.GetBefore(),
+	}
+}
+
+func rangeOf(m *lockstepv1.Range) history.Range {
+	return history.Range{
+		Path:  m.GetPrefix(),
+		First: m.GetFirst(),
+		Slots: m.GetSlots(),
+	}
+}
+
+func routeOf(m *lockstepv1.Route) history.Route {
+	return history.Route{
+		Range:   rangeOf(m.GetRange()),
+		Cluster: m.GetCluster(),
+		Number:  m.GetNumber(),
+	}
+}
+
+func federatedClusterOf(m *lockstepv1.FederatedCluster) history.FederatedCluster {
+	return history.FederatedCluster{
+		Name:      m.GetName(),
+		Epoch:     m.GetEpoch(),
+		Stage:     m.GetStage(),
+		Addresses: history.ListOf(m.GetAddresses()...),
+		Revision:  m.GetRevision(),
+	}
+}
+
+func routeTableOf(m *lockstepv1.RouteTable) history.RouteTable {
+	return history.RouteTable{
+		Federation: m.GetFederation(),
+		Cluster:    m.GetCluster(),
+		Confirmed:  m.GetConfirmed(),
+		Counter:    m.GetCounter(),
+		Clusters:   history.ListOf(each(m.GetClusters(), federatedClusterOf)...),
+		Routes:     history.ListOf(each(m.GetRoutes(), routeOf)...),
+	}
+}
+
+func copiedValueOf(m *lockstepv1.CopiedValue) history.CopiedValue {
+	return history.CopiedValue{
+		Path:      m.GetPath(),
+		Data:      string(m.GetData()),
+		Version:   m.GetVersion(),
+		Principal: m.GetPrincipal(),
 	}
 }

@@ -43,8 +43,9 @@ type backend interface {
 
 	// CheckString returns an error if s cannot be sent. name says what s is.
 	CheckString(op, name, s string) error
-	// ReadInfo translates a message.
+	// ReadInfo and LockInfo translate messages.
 	ReadInfo(m *lockstepv1.ReadInfo) client.ReadInfo
+	LockInfo(m *lockstepv1.Lock) client.LockInfo
 	// Agent returns the name of the client, and Now reads its wall clock.
 	Agent() string
 	Now() time.Time

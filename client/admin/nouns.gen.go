@@ -5,6 +5,7 @@ package admin
 import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	client "lockstep/client"
+	routes "lockstep/engine/routes"
 	time "time"
 )
 
@@ -92,6 +93,7 @@ func status(in *lockstepv1.Status) (out Status) {
 	out.Node = in.GetNode()
 	out.Version = in.GetVersion()
 	out.Cluster = in.GetCluster()
+	out.Federation = in.GetFederation()
 	out.ClusterID = in.GetClusterId()
 	out.Waits = in.GetWaits()
 	out.Epoch = in.GetEpoch()
@@ -369,5 +371,169 @@ func wireRevoked(in *RevokedCertificate) (out *lockstepv1.RevokedCertificate) {
 	out.Principal = in.Principal
 	out.Serial = in.Serial
 	out.Before = unixTime(in.Before)
+	return out
+}
+
+// fromFederatedCluster translates *lockstepv1.FederatedCluster to routes.Cluster.
+func fromFederatedCluster(in *lockstepv1.FederatedCluster) (out routes.Cluster) {
+	out.Name = in.GetName()
+	out.Epoch = in.GetEpoch()
+	out.Stage = in.GetStage()
+	out.Addresses = in.GetAddresses()
+	out.Revision = in.GetRevision()
+	return out
+}
+
+// fromRange translates *lockstepv1.Range to routes.Range.
+func fromRange(in *lockstepv1.Range) (out routes.Range) {
+	out.Prefix = in.GetPrefix()
+	out.First = in.GetFirst()
+	out.Slots = in.GetSlots()
+	return out
+}
+
+// fromRoute translates *lockstepv1.Route to routes.Route.
+func fromRoute(in *lockstepv1.Route) (out routes.Route) {
+	out.Range = fromRange(in.GetRange())
+	out.Cluster = in.GetCluster()
+	out.Number = in.GetNumber()
+	return out
+}
+
+// tableOf translates *lockstepv1.RouteTable to *routes.Table.
+func tableOf(in *lockstepv1.RouteTable) (out *routes.Table) {
+	if in == nil {
+		return nil
+	}
+	out = new(routes.Table)
+	out.Federation = in.GetFederation()
+	out.Cluster = in.GetCluster()
+	out.Confirmed = in.GetConfirmed()
+	out.Counter = in.GetCounter()
+	if list := in.GetClusters(); len(list) > 0 {
+		out.Clusters = make(routes.Clusters, len(list))
+		for i := range list {
+			out.Clusters[i] = fromFederatedCluster(list[i])
+		}
+	}
+	if list := in.GetRoutes(); len(list) > 0 {
+		out.Routes = make(routes.Routes, len(list))
+		for i := range list {
+			out.Routes[i] = fromRoute(list[i])
+		}
+	}
+	return out
+}
+
+// toFederatedCluster translates *routes.Cluster to *lockstepv1.FederatedCluster.
+func toFederatedCluster(in *routes.Cluster) (out *lockstepv1.FederatedCluster) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.FederatedCluster)
+	out.Name = in.Name
+	out.Epoch = in.Epoch
+	out.Stage = in.Stage
+	out.Addresses = in.Addresses
+	out.Revision = in.Revision
+	return out
+}
+
+// toRoute translates *routes.Route to *lockstepv1.Route.
+func toRoute(in *routes.Route) (out *lockstepv1.Route) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.Route)
+	out.Range = wireRange(&in.Range)
+	out.Cluster = in.Cluster
+	out.Number = in.Number
+	return out
+}
+
+// wireTable translates *routes.Table to *lockstepv1.RouteTable.
+func wireTable(in *routes.Table) (out *lockstepv1.RouteTable) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.RouteTable)
+	out.Federation = in.Federation
+	out.Cluster = in.Cluster
+	out.Confirmed = in.Confirmed
+	out.Counter = in.Counter
+	if list := in.Clusters; len(list) > 0 {
+		out.Clusters = make([]*lockstepv1.FederatedCluster, len(list))
+		for i := range list {
+			out.Clusters[i] = toFederatedCluster(&list[i])
+		}
+	}
+	if list := in.Routes; len(list) > 0 {
+		out.Routes = make([]*lockstepv1.Route, len(list))
+		for i := range list {
+			out.Routes[i] = toRoute(&list[i])
+		}
+	}
+	return out
+}
+
+// wireRange translates *routes.Range to *lockstepv1.Range.
+func wireRange(in *routes.Range) (out *lockstepv1.Range) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.Range)
+	out.Prefix = in.Prefix
+	out.First = in.First
+	out.Slots = in.Slots
+	return out
+}
+
+// drainOf translates *lockstepv1.Draining to Drain.
+func drainOf(in *lockstepv1.Draining) (out Drain) {
+	out.Range = fromRange(in.GetRange())
+	out.To = in.GetTo()
+	out.Number = in.GetNumber()
+	return out
+}
+
+// fromCopiedValue translates *lockstepv1.CopiedValue to CopiedValue.
+func fromCopiedValue(in *lockstepv1.CopiedValue) (out CopiedValue) {
+	out.Path = in.GetPath()
+	out.Data = string(in.GetData())
+	out.Version = in.GetVersion()
+	out.Principal = in.GetPrincipal()
+	return out
+}
+
+// rangeState translates *lockstepv1.RangeState to RangeState.
+func rangeState(in *lockstepv1.RangeState) (out RangeState) {
+	out.Served = in.GetServed()
+	out.Drain = in.GetDrain()
+	out.Busy = in.GetBusy()
+	out.Values = in.GetValues()
+	out.ValueBytes = in.GetValueBytes()
+	out.Digest = in.GetDigest()
+	out.FreeLocks = in.GetFreeLocks()
+	out.FreeValueBytes = in.GetFreeValueBytes()
+	if list := in.GetPage(); len(list) > 0 {
+		out.Page = make([]CopiedValue, len(list))
+		for i := range list {
+			out.Page[i] = fromCopiedValue(list[i])
+		}
+	}
+	out.More = in.GetMore()
+	return out
+}
+
+// wireCopiedValue translates *CopiedValue to *lockstepv1.CopiedValue.
+func wireCopiedValue(in *CopiedValue) (out *lockstepv1.CopiedValue) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.CopiedValue)
+	out.Path = in.Path
+	out.Data = []byte(in.Data)
+	out.Version = in.Version
+	out.Principal = in.Principal
 	return out
 }

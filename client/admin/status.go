@@ -22,6 +22,8 @@ type Status struct {
 	Node    string `json:"node"`
 	Version string `json:"version"`
 	Cluster string `json:"cluster"`
+	// Federation is the node's option of that name.
+	Federation string `json:"federation,omitempty"`
 	// ClusterID is the cluster's random ID. It is empty while the node belongs to no cluster.
 	ClusterID string `json:"cluster_id,omitempty"`
 	// Waits says why the node does not take part in its cluster yet. It is empty if the node does.

@@ -114,5 +114,5 @@ var encoders = map[string]string{
 	"uint8": "byte", "uint32": "uint32", "uint64": "uint", "int64": "int", "bool": "bool", "string": "string", "[32]byte": "hash",
 	"SessionID": "session", "OwnerID": "owner", "WaiterID": "waiter", "Token": "token", "Version": "version",
 	"Duration": "duration", "LogTime": "logTime", "Position": "position", "List": "accessList", "[]LockRequest": "requested",
-	"[]KeyChange": "keyChanges",
+	"[]KeyChange": "keyChanges", "Range": "pathRange", "Clusters": "clusters", "Table": "table", "[]CopiedValue": "copiedValues",
 }

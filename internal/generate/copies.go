@@ -190,8 +190,8 @@ func (p *goPackage) assignment(target, value string, from, to types.Type) string
 		}
 		return fmt.Sprintf("%s = %s(%s)", target, c.name, value)
 	}
-	fromList, _ := from.(*types.Slice)
-	if toList, _ := to.(*types.Slice); fromList != nil && toList != nil {
+	fromList, _ := from.Underlying().(*types.Slice)
+	if toList, _ := to.Underlying().(*types.Slice); fromList != nil && toList != nil {
 		each := p.assignment(target+"[i]", "list[i]", fromList.Elem(), toList.Elem())
 		return fmt.Sprintf("if list := %s; len(list) > 0 {\n%s = make(%s, len(list))\nfor i := range list {\n%s\n}\n}",
 			value, target, p.typeName(to), each)

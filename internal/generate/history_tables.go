@@ -9,7 +9,7 @@ import (
 // commands joins the requests of clients and the decisions of the service.
 var commands = union{
 	name: "Command", frame: "ClientFrame", doc: "a request to the service, or one of the service's own decisions",
-	ownKinds: []string{"take_leadership", "tick", "silent", "alive", "expire_session", "lengthen", "raise_cluster_version"},
+	ownKinds: []string{"take_leadership", "tick", "silent", "alive", "expire_session", "lengthen", "raise_cluster_version", "require_routes"},
 	has: func(f protoreflect.FieldDescriptor) bool {
 		return hasField(f, "header") || hasField(f, "secret") && f.Name() != "bind_session" && f.Name() != "await_lease"
 	},
@@ -19,6 +19,7 @@ var commands = union{
 		{key: "checked", typ: "bool", doc: "means that a write requires the current value to have Version"},
 		{key: "hierarchy", typ: "Switch", doc: "is what set-rules does to the hierarchy"},
 		{key: "node", typ: "string", doc: "is the node that takes the leadership"},
+		{key: "cluster", typ: "string", doc: "is the cluster that gets its first table. Only the log has it"},
 		{key: "term", typ: "uint64", doc: "is the term in which the service decided"},
 		{key: "observed_ns", typ: "time.Duration", doc: "is how long the leader has observed a session's silence"},
 		{key: "secret_hash", typ: "string", doc: "is in hex. For a session, only the log has it"},
@@ -58,6 +59,11 @@ var nouns = []noun{
 	{message: "AccessRule"},
 	{message: "Quota"},
 	{message: "RevokedCertificate"},
+	{message: "Range"},
+	{message: "Route"},
+	{message: "FederatedCluster"},
+	{message: "RouteTable"},
+	{message: "CopiedValue"},
 	{message: "Event", unobserved: true},
 	{message: "Deadlock", unobserved: true},
 	{message: "Deadlock.Link", unobserved: true},
@@ -96,6 +102,7 @@ var omitted = []string{
 	"SetRules.hierarchy", "SetRules.remove",
 	// What only one node knows, which does not follow from the log.
 	"Problem.leader", "SessionInfo.heard_ns", "SessionInfo.requests_per_second", "SessionInfo.address", "Event.clock_ns",
+	"Refusal.addresses",
 	// What the model does not compute.
 	"BindSession.without_events", "ChangeKeys.polls",
 	"Revoke.reason", "Event.revoker", "Lock.state", "Lock.now_ns", "SessionInfo.opened_ns", "SessionInfo.left", "Deadlock.time_ns",
@@ -137,4 +144,4 @@ var spelled = map[string]string{
 var initialisms = map[string]string{"ttl": "TTL", "acl": "ACL", "fifo": "FIFO"}
 
 // quoted lists the numbers that are strings in JSON, because they may need all 64 bits.
-var quoted = []string{"token", "floor", "previous", "first", "converts", "last_token", "grant", "version", "seed", "nonce"}
+var quoted = []string{"token", "floor", "previous", "first", "converts", "last_token", "grant", "version", "seed", "nonce", "digest"}

@@ -11,54 +11,65 @@ import (
 // It has the fields of the bodies of lockstep.v1.ClientFrame, whose comments describe them.
 // The kind determines which fields are set; all others are zero.
 type Command struct {
-	Kind          CommandKind       `json:"kind,omitzero"`
-	TTL           time.Duration     `json:"ttl_ns,omitzero"`
-	Grace         time.Duration     `json:"grace_ns,omitzero"`
-	Label         string            `json:"label,omitzero"`
-	Outers        List[Outer]       `json:"outers,omitzero"`
-	Session       uint64            `json:"session,omitzero"`
-	Nonce         uint64            `json:"nonce,omitzero,string"`
-	Incarnation   uint32            `json:"incarnation,omitzero"`
-	Sequence      uint64            `json:"sequence,omitzero"`
-	AckedThrough  uint64            `json:"acked,omitzero"`
-	SeenThrough   Position          `json:"seen,omitzero"`
-	Owner         uint64            `json:"owner,omitzero"`
-	Path          string            `json:"path,omitzero"`
-	Mode          Mode              `json:"mode,omitzero"`
-	Wait          time.Duration     `json:"wait_ns,omitzero"`
-	Hold          time.Duration     `json:"hold_ns,omitzero"`
-	Delay         time.Duration     `json:"delay_ns,omitzero"`
-	Permits       uint32            `json:"permits,omitzero"`
-	Of            uint32            `json:"of,omitzero"`
-	Priority      uint32            `json:"priority,omitzero"`
-	Persistent    bool              `json:"persistent,omitzero"`
-	And           List[LockRequest] `json:"and,omitzero"`
-	Token         uint64            `json:"token,omitzero,string"`
-	Target        uint64            `json:"target,omitzero"`
-	Policy        Policy            `json:"policy,omitzero"`
-	Scheme        Scheme            `json:"scheme,omitzero"`
-	Step          time.Duration     `json:"step_ns,omitzero"`
-	Seed          uint64            `json:"seed,omitzero,string"`
-	Data          string            `json:"data,omitzero"`
-	Version       uint64            `json:"version,omitzero,string"`
-	GoesWithGrant bool              `json:"goes_with_grant,omitzero"`
-	Now           bool              `json:"now,omitzero"`
-	Number        uint64            `json:"number,omitzero"`
-	ACL           ACL               `json:"acl,omitzero"`
-	AllowLockout  bool              `json:"allow_lockout,omitzero"`
-	Keys          List[KeyChange]   `json:"keys,omitzero"`
-	IsRetry       bool              `json:"is_retry,omitzero"`
-	ForHold       bool              `json:"for_hold,omitzero"`
-	Stale         time.Duration     `json:"stale_ns,omitzero"`
-	Limit         uint32            `json:"limit,omitzero"`
-	AfterPath     string            `json:"after_path,omitzero"`
-	AfterNumber   uint64            `json:"after_number,omitzero"`
+	Kind          CommandKind            `json:"kind,omitzero"`
+	TTL           time.Duration          `json:"ttl_ns,omitzero"`
+	Grace         time.Duration          `json:"grace_ns,omitzero"`
+	Label         string                 `json:"label,omitzero"`
+	Outers        List[Outer]            `json:"outers,omitzero"`
+	Session       uint64                 `json:"session,omitzero"`
+	Nonce         uint64                 `json:"nonce,omitzero,string"`
+	Incarnation   uint32                 `json:"incarnation,omitzero"`
+	Sequence      uint64                 `json:"sequence,omitzero"`
+	AckedThrough  uint64                 `json:"acked,omitzero"`
+	SeenThrough   Position               `json:"seen,omitzero"`
+	Owner         uint64                 `json:"owner,omitzero"`
+	Path          string                 `json:"path,omitzero"`
+	Mode          Mode                   `json:"mode,omitzero"`
+	Wait          time.Duration          `json:"wait_ns,omitzero"`
+	Hold          time.Duration          `json:"hold_ns,omitzero"`
+	Delay         time.Duration          `json:"delay_ns,omitzero"`
+	Permits       uint32                 `json:"permits,omitzero"`
+	Of            uint32                 `json:"of,omitzero"`
+	Priority      uint32                 `json:"priority,omitzero"`
+	Persistent    bool                   `json:"persistent,omitzero"`
+	And           List[LockRequest]      `json:"and,omitzero"`
+	Token         uint64                 `json:"token,omitzero,string"`
+	Target        uint64                 `json:"target,omitzero"`
+	Policy        Policy                 `json:"policy,omitzero"`
+	Scheme        Scheme                 `json:"scheme,omitzero"`
+	Step          time.Duration          `json:"step_ns,omitzero"`
+	Seed          uint64                 `json:"seed,omitzero,string"`
+	Data          string                 `json:"data,omitzero"`
+	Version       uint64                 `json:"version,omitzero,string"`
+	GoesWithGrant bool                   `json:"goes_with_grant,omitzero"`
+	Now           bool                   `json:"now,omitzero"`
+	Number        uint64                 `json:"number,omitzero"`
+	ACL           ACL                    `json:"acl,omitzero"`
+	AllowLockout  bool                   `json:"allow_lockout,omitzero"`
+	Keys          List[KeyChange]        `json:"keys,omitzero"`
+	IsRetry       bool                   `json:"is_retry,omitzero"`
+	Federation    string                 `json:"federation,omitzero"`
+	Clusters      List[FederatedCluster] `json:"clusters,omitzero"`
+	Table         RouteTable             `json:"table,omitzero"`
+	Confirm       bool                   `json:"confirm,omitzero"`
+	Range         Range                  `json:"range,omitzero"`
+	To            string                 `json:"to,omitzero"`
+	For           time.Duration          `json:"for_ns,omitzero"`
+	Values        List[CopiedValue]      `json:"values,omitzero"`
+	Digest        uint64                 `json:"digest,omitzero,string"`
+	ForHold       bool                   `json:"for_hold,omitzero"`
+	Stale         time.Duration          `json:"stale_ns,omitzero"`
+	Limit         uint32                 `json:"limit,omitzero"`
+	AfterPath     string                 `json:"after_path,omitzero"`
+	AfterNumber   uint64                 `json:"after_number,omitzero"`
 	// Checked means that a write requires the current value to have Version.
 	Checked bool `json:"checked,omitzero"`
 	// Hierarchy is what set-rules does to the hierarchy.
 	Hierarchy Switch `json:"hierarchy,omitzero"`
 	// Node is the node that takes the leadership.
 	Node string `json:"node,omitzero"`
+	// Cluster is the cluster that gets its first table. Only the log has it.
+	Cluster string `json:"cluster,omitzero"`
 	// Term is the term in which the service decided.
 	Term uint64 `json:"term,omitzero"`
 	// Observed is how long the leader has observed a session's silence.
@@ -80,32 +91,40 @@ const (
 	CommandExpireSession       CommandKind = 5
 	CommandLengthen            CommandKind = 6
 	CommandRaiseClusterVersion CommandKind = 7
-	CommandOpenSession         CommandKind = 8
-	CommandTakeOver            CommandKind = 9
-	CommandLeave               CommandKind = 10
-	CommandEndSession          CommandKind = 11
-	CommandAcquire             CommandKind = 12
-	CommandRelease             CommandKind = 13
-	CommandCancel              CommandKind = 14
-	CommandConvert             CommandKind = 15
-	CommandExtend              CommandKind = 16
-	CommandSetRules            CommandKind = 17
-	CommandSetValue            CommandKind = 18
-	CommandRevoke              CommandKind = 19
-	CommandRevocationSeen      CommandKind = 20
-	CommandShorten             CommandKind = 21
-	CommandSetACL              CommandKind = 22
-	CommandAcquireLease        CommandKind = 23
-	CommandExtendLease         CommandKind = 24
-	CommandReleaseLease        CommandKind = 25
-	CommandChangeKeys          CommandKind = 26
-	CommandBindSession         CommandKind = 27
-	CommandGetSession          CommandKind = 28
-	CommandValidate            CommandKind = 29
-	CommandListLocks           CommandKind = 30
-	CommandListSessions        CommandKind = 31
-	CommandListWaiters         CommandKind = 32
-	CommandGetStatus           CommandKind = 33
+	CommandRequireRoutes       CommandKind = 8
+	CommandOpenSession         CommandKind = 9
+	CommandTakeOver            CommandKind = 10
+	CommandLeave               CommandKind = 11
+	CommandEndSession          CommandKind = 12
+	CommandAcquire             CommandKind = 13
+	CommandRelease             CommandKind = 14
+	CommandCancel              CommandKind = 15
+	CommandConvert             CommandKind = 16
+	CommandExtend              CommandKind = 17
+	CommandSetRules            CommandKind = 18
+	CommandSetValue            CommandKind = 19
+	CommandRevoke              CommandKind = 20
+	CommandRevocationSeen      CommandKind = 21
+	CommandShorten             CommandKind = 22
+	CommandSetACL              CommandKind = 23
+	CommandAcquireLease        CommandKind = 24
+	CommandExtendLease         CommandKind = 25
+	CommandReleaseLease        CommandKind = 26
+	CommandChangeKeys          CommandKind = 27
+	CommandInitRoutes          CommandKind = 28
+	CommandSetClusters         CommandKind = 29
+	CommandSetRoutes           CommandKind = 30
+	CommandSpread              CommandKind = 31
+	CommandDrain               CommandKind = 32
+	CommandCopyValues          CommandKind = 33
+	CommandGiveRange           CommandKind = 34
+	CommandBindSession         CommandKind = 35
+	CommandGetSession          CommandKind = 36
+	CommandValidate            CommandKind = 37
+	CommandListLocks           CommandKind = 38
+	CommandListSessions        CommandKind = 39
+	CommandListWaiters         CommandKind = 40
+	CommandGetStatus           CommandKind = 41
 )
 
 var commandKindNames = names{
@@ -116,6 +135,7 @@ var commandKindNames = names{
 	CommandExpireSession:       "expire-session",
 	CommandLengthen:            "lengthen",
 	CommandRaiseClusterVersion: "raise-cluster-version",
+	CommandRequireRoutes:       "require-routes",
 	CommandOpenSession:         "open-session",
 	CommandTakeOver:            "take-over",
 	CommandLeave:               "leave",
@@ -135,6 +155,13 @@ var commandKindNames = names{
 	CommandExtendLease:         "extend-lease",
 	CommandReleaseLease:        "release-lease",
 	CommandChangeKeys:          "change-keys",
+	CommandInitRoutes:          "init-routes",
+	CommandSetClusters:         "set-clusters",
+	CommandSetRoutes:           "set-routes",
+	CommandSpread:              "spread",
+	CommandDrain:               "drain",
+	CommandCopyValues:          "copy-values",
+	CommandGiveRange:           "give-range",
 	CommandBindSession:         "bind-session",
 	CommandGetSession:          "get-session",
 	CommandValidate:            "validate",
@@ -210,7 +237,8 @@ const (
 	ResultRevoked      ResultKind = 14
 	ResultLeased       ResultKind = 15
 	ResultKeys         ResultKind = 16
-	ResultProblem      ResultKind = 17
+	ResultDrained      ResultKind = 17
+	ResultProblem      ResultKind = 18
 )
 
 var resultKindNames = names{
@@ -230,6 +258,7 @@ var resultKindNames = names{
 	ResultRevoked:      "revoked",
 	ResultLeased:       "leased",
 	ResultKeys:         "keys",
+	ResultDrained:      "drained",
 	ResultProblem:      "problem",
 }
 
@@ -408,6 +437,47 @@ type RevokedCertificate struct {
 	Before    int64  `json:"before,omitzero"`
 }
 
+// Range is lockstep.v1.Range, whose comments describe the fields.
+type Range struct {
+	Path  string `json:"path,omitzero"`
+	First uint32 `json:"first,omitzero"`
+	Slots uint32 `json:"slots,omitzero"`
+}
+
+// Route is lockstep.v1.Route, whose comments describe the fields.
+type Route struct {
+	Range   Range  `json:"range,omitzero"`
+	Cluster string `json:"cluster,omitzero"`
+	Number  uint64 `json:"number,omitzero"`
+}
+
+// FederatedCluster is lockstep.v1.FederatedCluster, whose comments describe the fields.
+type FederatedCluster struct {
+	Name      string       `json:"name,omitzero"`
+	Epoch     uint64       `json:"epoch,omitzero"`
+	Stage     uint32       `json:"stage,omitzero"`
+	Addresses List[string] `json:"addresses,omitzero"`
+	Revision  uint32       `json:"revision,omitzero"`
+}
+
+// RouteTable is lockstep.v1.RouteTable, whose comments describe the fields.
+type RouteTable struct {
+	Federation string                 `json:"federation,omitzero"`
+	Cluster    string                 `json:"cluster,omitzero"`
+	Confirmed  bool                   `json:"confirmed,omitzero"`
+	Counter    uint64                 `json:"counter,omitzero"`
+	Clusters   List[FederatedCluster] `json:"clusters,omitzero"`
+	Routes     List[Route]            `json:"routes,omitzero"`
+}
+
+// CopiedValue is lockstep.v1.CopiedValue, whose comments describe the fields.
+type CopiedValue struct {
+	Path      string `json:"path,omitzero"`
+	Data      string `json:"data,omitzero"`
+	Version   uint64 `json:"version,omitzero,string"`
+	Principal string `json:"principal,omitzero"`
+}
+
 // Change is lockstep.v1.Event, whose comments describe the fields.
 type Change struct {
 	Position    Position      `json:"position,omitzero"`
@@ -564,6 +634,11 @@ const (
 	ReasonLeaseEnded           Reason = 34
 	ReasonTimedOut             Reason = 35
 	ReasonSecretReused         Reason = 36
+	ReasonMoved                Reason = 37
+	ReasonMoving               Reason = 38
+	ReasonApart                Reason = 39
+	ReasonSpread               Reason = 40
+	ReasonRoutes               Reason = 41
 )
 
 var reasonNames = names{
@@ -602,6 +677,11 @@ var reasonNames = names{
 	ReasonLeaseEnded:           "lease-ended",
 	ReasonTimedOut:             "timed-out",
 	ReasonSecretReused:         "secret-reused",
+	ReasonMoved:                "moved",
+	ReasonMoving:               "moving",
+	ReasonApart:                "apart",
+	ReasonSpread:               "spread",
+	ReasonRoutes:               "routes",
 }
 
 // String returns the value's word.
@@ -761,6 +841,7 @@ const (
 	ChangeRulesSet         ChangeKind = 25
 	ChangeACLSet           ChangeKind = 26
 	ChangeExtended         ChangeKind = 27
+	ChangeRoutesSet        ChangeKind = 28
 )
 
 var changeKindNames = names{
@@ -790,6 +871,7 @@ var changeKindNames = names{
 	ChangeRulesSet:         "rules-set",
 	ChangeACLSet:           "acl-set",
 	ChangeExtended:         "extended",
+	ChangeRoutesSet:        "routes-set",
 }
 
 // String returns the value's word.

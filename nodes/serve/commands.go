@@ -25,6 +25,8 @@ func (q *request) translate() engine.Command {
 		c.SecretHash, c.Principal = q.leaseHash(), q.Principal()
 	case *engine.ReleaseLease:
 		c.SecretHash, c.Principal = q.leaseHash(), q.Principal()
+	case *engine.InitRoutes:
+		c.Cluster = q.server.id.Cluster
 	case *engine.ChangeKeys:
 		c.SecretHash, c.Principal = q.keysHash(), q.Principal()
 		q.polls = q.frame.GetChangeKeys().GetPolls()

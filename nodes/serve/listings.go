@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -36,7 +37,7 @@ func (q *request) newView() *view {
 	filtered, clocks := q.server.replica.View().For(q.Principal()), q.server.replica.Clocks()
 	v := &view{FilteredView: filtered, now: filtered.Time(), info: &lockstepv1.ReadInfo{
 		Node: q.server.id.Node, Position: wire.Position(after(filtered.Index())),
-		Linearizable: q.leadership != nil, AgeNs: int64(q.age),
+		Linearizable: q.leadership != nil, AgeNs: int64(q.age), Routes: wire.PartialRoutes(filtered, cmp.Or(q.path, "/")),
 	}}
 	if q.leadership != nil {
 		v.now = max(v.now, q.leadership.Now())

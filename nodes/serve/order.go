@@ -127,10 +127,12 @@ func (c *Caller) answer(header *engine.Request, result engine.Result) {
 
 // answerFrame returns the frame for a result, without an ID, and without what the principal may not read.
 func (c *Caller) answerFrame(session engine.SessionID, sequence uint64, result engine.Result) *lockstepv1.NodeFrame {
+	var f *lockstepv1.NodeFrame
 	if refused, is := result.(*engine.Refused); is {
-		result = c.redact(refused)
+		f = c.refusalFrame(refused)
+	} else {
+		f = wire.Answer(result)
 	}
-	f := wire.Answer(result)
 	f.Session, f.Sequence = uint64(session), sequence
 	return f
 }

@@ -192,6 +192,10 @@ func (q *request) answerRead() {
 		q.refuse(refused)
 		return
 	}
+	if refused := q.checkReadRoutes(); refused != nil {
+		q.refuse(refused)
+		return
+	}
 	if q.shared != nil {
 		q.reply(&lockstepv1.NodeFrame{Body: q.shared.GetBody()})
 		return

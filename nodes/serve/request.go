@@ -10,7 +10,6 @@ import (
 	"lockstep/internal/probe"
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/spans"
-	"lockstep/nodes/wire"
 	"lockstep/transport"
 )
 
@@ -236,7 +235,7 @@ func (q *request) reply(answer *lockstepv1.NodeFrame) {
 func (q *request) refuse(refused *engine.Refused) {
 	q.span.Decided(refused)
 	q.noteIfForbidden(refused)
-	q.reply(wire.Answer(q.redact(refused)))
+	q.reply(q.refusalFrame(refused))
 }
 
 // fail says that the request was not executed, or that its outcome is unknown.

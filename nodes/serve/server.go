@@ -10,6 +10,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/engine/routes"
 	"lockstep/nodes/attempts"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/group/leadership"
@@ -27,6 +28,8 @@ import (
 // Identity is how a node identifies itself to clients.
 type Identity struct {
 	Node, Cluster, Version string
+	// Federation is the federation for which the node is configured, or "".
+	Federation string
 }
 
 // Peers opens and accepts streams, and counts the clients of other protocols. *peers.Manager implements it.
@@ -124,6 +127,7 @@ type Server struct {
 	// list was ever set.
 	operators Operators
 	acl       atomic.Pointer[knownACL]
+	routes    atomic.Pointer[routes.Table]
 	limiter   quotaLimiter
 	clocks    clocks.Clocks
 	logger    *slog.Logger
@@ -218,6 +222,7 @@ func (s *Server) Start(raft Raft, cluster Cluster, asker Asker) {
 func (s *Server) Applied(e *engine.Engine, a *replica.Applied) {
 	e.Searched(s.chargeWork)
 	s.noteACL(e)
+	s.routes.Store(e.Routes())
 	s.countAttempts(e, a)
 	s.pushes.applied(a)
 	s.awaits.applied(a.Outcome.Events)
@@ -226,6 +231,7 @@ func (s *Server) Applied(e *engine.Engine, a *replica.Applied) {
 // Restored implements replica.Sink. The sessions that are bound here have missed events.
 func (s *Server) Restored(e *engine.Engine) {
 	s.noteACL(e)
+	s.routes.Store(e.Routes())
 	s.pushes.interruptAll()
 }
 
@@ -257,7 +263,7 @@ func (s *Server) Welcome() *lockstepv1.Welcome {
 	if leader.GetNode() == s.id.Node && s.cluster.NotReadyReason() != "" {
 		leader = nil
 	}
-	return &lockstepv1.Welcome{Leader: leader, Members: s.nodes(), Load: s.conns.load()}
+	return &lockstepv1.Welcome{Leader: leader, Members: s.nodes(), Load: s.conns.load(), Federation: s.federation()}
 }
 
 // Connections returns the numbers of client connections with open streams or bound sessions: those to

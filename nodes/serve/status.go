@@ -44,7 +44,7 @@ func (s *Server) Status() *lockstepv1.Status {
 	raft := s.raft.Stats()
 	digest := s.replica.Digest()
 	st := &lockstepv1.Status{
-		Node: s.id.Node, Version: s.id.Version, Cluster: s.id.Cluster,
+		Node: s.id.Node, Version: s.id.Version, Cluster: s.id.Cluster, Federation: s.id.Federation,
 		ClusterId: s.cluster.ClusterID(), Waits: s.cluster.NotReadyReason(),
 		Role: raft.State.String(), Term: raft.Term, Leader: s.leader(), Members: s.nodes(),
 		CommitIndex: raft.CommitIndex, SnapshotIndex: raft.SnapshotIndex, SlowWriteNs: int64(raft.SlowWrite),

@@ -62,6 +62,17 @@ var table = map[protoreflect.Name]*row{
 	"change_member": {who: operatorsOnly, consistency: byLeader, cost: ordinary, answer: changeMember, check: checkChange},
 	"get_acl":       {who: anybody, consistency: asRequested, cost: large, answer: getACL},
 	"set_acl":       {who: operatorsOnly, consistency: inLog, cost: ordinary, answer: setACL},
+
+	// The federation.
+	"get_routes":   {who: anybody, consistency: asRequested, cost: large, answer: getRoutes},
+	"get_range":    {who: operatorsOnly, consistency: linearizable, cost: large, answer: getRange, check: checkGetRange},
+	"init_routes":  {who: operatorsOnly, consistency: inLog, cost: ordinary, answer: runCommand},
+	"set_clusters": {who: operatorsOnly, consistency: inLog, cost: ordinary, answer: runCommand},
+	"set_routes":   {who: operatorsOnly, consistency: inLog, cost: ordinary, answer: runCommand},
+	"spread":       {who: operatorsOnly, consistency: inLog, cost: ordinary, answer: runCommand},
+	"drain":        {who: operatorsOnly, consistency: inLog, cost: ordinary, answer: runCommand},
+	"copy_values":  {who: operatorsOnly, consistency: inLog, cost: ordinary, answer: runCommand},
+	"give_range":   {who: operatorsOnly, consistency: inLog, cost: ordinary, answer: giveRange},
 }
 
 func checkOpening(f *lockstepv1.ClientFrame) string {

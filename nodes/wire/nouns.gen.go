@@ -6,6 +6,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	engine "lockstep/engine"
 	rights "lockstep/engine/rights"
+	routes "lockstep/engine/routes"
 	time "time"
 )
 
@@ -835,6 +836,128 @@ func Usage(in engine.Usage) (out *lockstepv1.Usage) {
 	return out
 }
 
+// toFederatedCluster translates *routes.Cluster to *lockstepv1.FederatedCluster.
+func toFederatedCluster(in *routes.Cluster) (out *lockstepv1.FederatedCluster) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.FederatedCluster)
+	out.Name = in.Name
+	out.Epoch = in.Epoch
+	out.Stage = in.Stage
+	out.Addresses = in.Addresses
+	out.Revision = in.Revision
+	return out
+}
+
+// toRange translates *routes.Range to *lockstepv1.Range.
+func toRange(in *routes.Range) (out *lockstepv1.Range) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.Range)
+	out.Prefix = in.Prefix
+	out.First = in.First
+	out.Slots = in.Slots
+	return out
+}
+
+// toRoute translates *routes.Route to *lockstepv1.Route.
+func toRoute(in *routes.Route) (out *lockstepv1.Route) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.Route)
+	out.Range = toRange(&in.Range)
+	out.Cluster = in.Cluster
+	out.Number = in.Number
+	return out
+}
+
+// RouteTable translates *routes.Table to *lockstepv1.RouteTable.
+func RouteTable(in *routes.Table) (out *lockstepv1.RouteTable) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.RouteTable)
+	out.Federation = in.Federation
+	out.Cluster = in.Cluster
+	out.Confirmed = in.Confirmed
+	out.Counter = in.Counter
+	if list := in.Clusters; len(list) > 0 {
+		out.Clusters = make([]*lockstepv1.FederatedCluster, len(list))
+		for i := range list {
+			out.Clusters[i] = toFederatedCluster(&list[i])
+		}
+	}
+	if list := in.Routes; len(list) > 0 {
+		out.Routes = make([]*lockstepv1.Route, len(list))
+		for i := range list {
+			out.Routes[i] = toRoute(&list[i])
+		}
+	}
+	return out
+}
+
+// FromRange translates *lockstepv1.Range to routes.Range.
+func FromRange(in *lockstepv1.Range) (out routes.Range) {
+	out.Prefix = in.GetPrefix()
+	out.First = in.GetFirst()
+	out.Slots = in.GetSlots()
+	return out
+}
+
+// Draining translates *engine.Draining to *lockstepv1.Draining.
+func Draining(in *engine.Draining) (out *lockstepv1.Draining) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.Draining)
+	out.Range = toRange(&in.Range)
+	out.To = in.To
+	out.Number = uint64(in.Number)
+	return out
+}
+
+// CopiedValue translates *engine.CopiedValue to *lockstepv1.CopiedValue.
+func CopiedValue(in *engine.CopiedValue) (out *lockstepv1.CopiedValue) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.CopiedValue)
+	out.Path = in.Path
+	out.Data = []byte(in.Data)
+	out.Version = uint64(in.Version)
+	out.Principal = in.Principal
+	return out
+}
+
+// RangeSummary translates *engine.RangeSummary to *lockstepv1.RangeState.
+func RangeSummary(in *engine.RangeSummary) (out *lockstepv1.RangeState) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.RangeState)
+	out.Busy = in.Busy
+	out.Values = in.Values
+	out.ValueBytes = in.ValueBytes
+	out.Digest = in.Digest
+	out.FreeLocks = in.FreeLocks
+	out.FreeValueBytes = in.FreeValueBytes
+	return out
+}
+
+// fromInitRoutes translates *lockstepv1.InitRoutes to *engine.InitRoutes.
+func fromInitRoutes(in *lockstepv1.InitRoutes) (out *engine.InitRoutes) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.InitRoutes)
+	out.Request = fromHeader(in.GetHeader())
+	out.Federation = in.GetFederation()
+	return out
+}
+
 // fromEndSession translates *lockstepv1.EndSession to *engine.EndSession.
 func fromEndSession(in *lockstepv1.EndSession) (out *engine.EndSession) {
 	if in == nil {
@@ -923,6 +1046,138 @@ func fromExtend(in *lockstepv1.Extend) (out *engine.Extend) {
 	return out
 }
 
+// fromFederatedCluster translates *lockstepv1.FederatedCluster to routes.Cluster.
+func fromFederatedCluster(in *lockstepv1.FederatedCluster) (out routes.Cluster) {
+	out.Name = in.GetName()
+	out.Epoch = in.GetEpoch()
+	out.Stage = in.GetStage()
+	out.Addresses = in.GetAddresses()
+	out.Revision = in.GetRevision()
+	return out
+}
+
+// fromSetClusters translates *lockstepv1.SetClusters to *engine.SetClusters.
+func fromSetClusters(in *lockstepv1.SetClusters) (out *engine.SetClusters) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.SetClusters)
+	out.Request = fromHeader(in.GetHeader())
+	out.Federation = in.GetFederation()
+	if list := in.GetClusters(); len(list) > 0 {
+		out.Clusters = make(routes.Clusters, len(list))
+		for i := range list {
+			out.Clusters[i] = fromFederatedCluster(list[i])
+		}
+	}
+	return out
+}
+
+// fromRoute translates *lockstepv1.Route to routes.Route.
+func fromRoute(in *lockstepv1.Route) (out routes.Route) {
+	out.Range = FromRange(in.GetRange())
+	out.Cluster = in.GetCluster()
+	out.Number = in.GetNumber()
+	return out
+}
+
+// fromRouteTable translates *lockstepv1.RouteTable to routes.Table.
+func fromRouteTable(in *lockstepv1.RouteTable) (out routes.Table) {
+	out.Federation = in.GetFederation()
+	out.Cluster = in.GetCluster()
+	out.Confirmed = in.GetConfirmed()
+	out.Counter = in.GetCounter()
+	if list := in.GetClusters(); len(list) > 0 {
+		out.Clusters = make(routes.Clusters, len(list))
+		for i := range list {
+			out.Clusters[i] = fromFederatedCluster(list[i])
+		}
+	}
+	if list := in.GetRoutes(); len(list) > 0 {
+		out.Routes = make(routes.Routes, len(list))
+		for i := range list {
+			out.Routes[i] = fromRoute(list[i])
+		}
+	}
+	return out
+}
+
+// fromSetRoutes translates *lockstepv1.SetRoutes to *engine.SetRoutes.
+func fromSetRoutes(in *lockstepv1.SetRoutes) (out *engine.SetRoutes) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.SetRoutes)
+	out.Request = fromHeader(in.GetHeader())
+	out.Table = fromRouteTable(in.GetTable())
+	out.Confirm = in.GetConfirm()
+	return out
+}
+
+// fromSpread translates *lockstepv1.Spread to *engine.Spread.
+func fromSpread(in *lockstepv1.Spread) (out *engine.Spread) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.Spread)
+	out.Request = fromHeader(in.GetHeader())
+	out.Path = in.GetPath()
+	return out
+}
+
+// fromDrain translates *lockstepv1.Drain to *engine.Drain.
+func fromDrain(in *lockstepv1.Drain) (out *engine.Drain) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.Drain)
+	out.Request = fromHeader(in.GetHeader())
+	out.Range = FromRange(in.GetRange())
+	out.To = in.GetTo()
+	out.Number = engine.Token(in.GetNumber())
+	out.For = time.Duration(in.GetForNs())
+	return out
+}
+
+// fromGiveRange translates *lockstepv1.GiveRange to *engine.GiveRange.
+func fromGiveRange(in *lockstepv1.GiveRange) (out *engine.GiveRange) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.GiveRange)
+	out.Request = fromHeader(in.GetHeader())
+	out.Number = engine.Token(in.GetNumber())
+	out.Digest = in.GetDigest()
+	return out
+}
+
+// fromCopiedValue translates *lockstepv1.CopiedValue to engine.CopiedValue.
+func fromCopiedValue(in *lockstepv1.CopiedValue) (out engine.CopiedValue) {
+	out.Path = in.GetPath()
+	out.Data = string(in.GetData())
+	out.Version = engine.Version(in.GetVersion())
+	out.Principal = in.GetPrincipal()
+	return out
+}
+
+// fromCopyValues translates *lockstepv1.CopyValues to *engine.CopyValues.
+func fromCopyValues(in *lockstepv1.CopyValues) (out *engine.CopyValues) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.CopyValues)
+	out.Request = fromHeader(in.GetHeader())
+	out.Range = FromRange(in.GetRange())
+	out.Number = engine.Token(in.GetNumber())
+	if list := in.GetValues(); len(list) > 0 {
+		out.Values = make([]engine.CopiedValue, len(list))
+		for i := range list {
+			out.Values[i] = fromCopiedValue(list[i])
+		}
+	}
+	return out
+}
+
 // Command translates a request that the log decides. It returns nil for other requests.
 func Command(f *lockstepv1.ClientFrame) engine.Command {
 	switch body := f.GetBody().(type) {
@@ -964,6 +1219,20 @@ func Command(f *lockstepv1.ClientFrame) engine.Command {
 		return fromReleaseLease(body.ReleaseLease)
 	case *lockstepv1.ClientFrame_ChangeKeys:
 		return fromChangeKeys(body.ChangeKeys)
+	case *lockstepv1.ClientFrame_InitRoutes:
+		return fromInitRoutes(body.InitRoutes)
+	case *lockstepv1.ClientFrame_SetClusters:
+		return fromSetClusters(body.SetClusters)
+	case *lockstepv1.ClientFrame_SetRoutes:
+		return fromSetRoutes(body.SetRoutes)
+	case *lockstepv1.ClientFrame_Spread:
+		return fromSpread(body.Spread)
+	case *lockstepv1.ClientFrame_Drain:
+		return fromDrain(body.Drain)
+	case *lockstepv1.ClientFrame_GiveRange:
+		return fromGiveRange(body.GiveRange)
+	case *lockstepv1.ClientFrame_CopyValues:
+		return fromCopyValues(body.CopyValues)
 	}
 	return nil
 }
@@ -1073,6 +1342,17 @@ func toRevoked(in *engine.Revoked) (out *lockstepv1.Revoked) {
 	return out
 }
 
+// toDrained translates *engine.Drained to *lockstepv1.Drained.
+func toDrained(in *engine.Drained) (out *lockstepv1.Drained) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.Drained)
+	out.Number = uint64(in.Number)
+	out.Position = Position(in.Position)
+	return out
+}
+
 // answer returns nil for a result that has no message.
 func answer(r engine.Result) *lockstepv1.NodeFrame {
 	switch r := r.(type) {
@@ -1100,6 +1380,8 @@ func answer(r engine.Result) *lockstepv1.NodeFrame {
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_ValueSet{ValueSet: toValueSet(r)}}
 	case *engine.Revoked:
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Revoked{Revoked: toRevoked(r)}}
+	case *engine.Drained:
+		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Drained{Drained: toDrained(r)}}
 	}
 	return nil
 }

@@ -1084,7 +1084,9 @@ type Welcome struct {
 	// The response to an introduction.
 	Introduction *Introduction `protobuf:"bytes,9,opt,name=introduction,proto3" json:"introduction,omitempty"`
 	// Rises by one when the number of the node's client connections doubles.
-	Load          uint32 `protobuf:"varint,10,opt,name=load,proto3" json:"load,omitempty"`
+	Load uint32 `protobuf:"varint,10,opt,name=load,proto3" json:"load,omitempty"`
+	// The federation of the cluster, or empty. GetRoutes returns its routes.
+	Federation    string `protobuf:"bytes,11,opt,name=federation,proto3" json:"federation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1189,6 +1191,13 @@ func (x *Welcome) GetLoad() uint32 {
 	return 0
 }
 
+func (x *Welcome) GetFederation() string {
+	if x != nil {
+		return x.Federation
+	}
+	return ""
+}
+
 // ClientFrame is one request. The requests on a stream run concurrently, and their responses may
 // arrive in any order.
 type ClientFrame struct {
@@ -1239,6 +1248,15 @@ type ClientFrame struct {
 	//	*ClientFrame_AwaitLease
 	//	*ClientFrame_ChangeKeys
 	//	*ClientFrame_ShareScript
+	//	*ClientFrame_GetRoutes
+	//	*ClientFrame_GetRange
+	//	*ClientFrame_InitRoutes
+	//	*ClientFrame_SetClusters
+	//	*ClientFrame_SetRoutes
+	//	*ClientFrame_Spread
+	//	*ClientFrame_Drain
+	//	*ClientFrame_CopyValues
+	//	*ClientFrame_GiveRange
 	Body          isClientFrame_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1646,6 +1664,87 @@ func (x *ClientFrame) GetShareScript() *ShareScript {
 	return nil
 }
 
+func (x *ClientFrame) GetGetRoutes() *GetRoutes {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_GetRoutes); ok {
+			return x.GetRoutes
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetGetRange() *GetRange {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_GetRange); ok {
+			return x.GetRange
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetInitRoutes() *InitRoutes {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_InitRoutes); ok {
+			return x.InitRoutes
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetSetClusters() *SetClusters {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_SetClusters); ok {
+			return x.SetClusters
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetSetRoutes() *SetRoutes {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_SetRoutes); ok {
+			return x.SetRoutes
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetSpread() *Spread {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_Spread); ok {
+			return x.Spread
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetDrain() *Drain {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_Drain); ok {
+			return x.Drain
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetCopyValues() *CopyValues {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_CopyValues); ok {
+			return x.CopyValues
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetGiveRange() *GiveRange {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_GiveRange); ok {
+			return x.GiveRange
+		}
+	}
+	return nil
+}
+
 type isClientFrame_Body interface {
 	isClientFrame_Body()
 }
@@ -1806,6 +1905,42 @@ type ClientFrame_ShareScript struct {
 	ShareScript *ShareScript `protobuf:"bytes,125,opt,name=share_script,json=shareScript,proto3,oneof"`
 }
 
+type ClientFrame_GetRoutes struct {
+	GetRoutes *GetRoutes `protobuf:"bytes,130,opt,name=get_routes,json=getRoutes,proto3,oneof"`
+}
+
+type ClientFrame_GetRange struct {
+	GetRange *GetRange `protobuf:"bytes,131,opt,name=get_range,json=getRange,proto3,oneof"`
+}
+
+type ClientFrame_InitRoutes struct {
+	InitRoutes *InitRoutes `protobuf:"bytes,132,opt,name=init_routes,json=initRoutes,proto3,oneof"`
+}
+
+type ClientFrame_SetClusters struct {
+	SetClusters *SetClusters `protobuf:"bytes,133,opt,name=set_clusters,json=setClusters,proto3,oneof"`
+}
+
+type ClientFrame_SetRoutes struct {
+	SetRoutes *SetRoutes `protobuf:"bytes,134,opt,name=set_routes,json=setRoutes,proto3,oneof"`
+}
+
+type ClientFrame_Spread struct {
+	Spread *Spread `protobuf:"bytes,135,opt,name=spread,proto3,oneof"`
+}
+
+type ClientFrame_Drain struct {
+	Drain *Drain `protobuf:"bytes,136,opt,name=drain,proto3,oneof"`
+}
+
+type ClientFrame_CopyValues struct {
+	CopyValues *CopyValues `protobuf:"bytes,137,opt,name=copy_values,json=copyValues,proto3,oneof"`
+}
+
+type ClientFrame_GiveRange struct {
+	GiveRange *GiveRange `protobuf:"bytes,138,opt,name=give_range,json=giveRange,proto3,oneof"`
+}
+
 func (*ClientFrame_OpenSession) isClientFrame_Body() {}
 
 func (*ClientFrame_BindSession) isClientFrame_Body() {}
@@ -1884,6 +2019,24 @@ func (*ClientFrame_ChangeKeys) isClientFrame_Body() {}
 
 func (*ClientFrame_ShareScript) isClientFrame_Body() {}
 
+func (*ClientFrame_GetRoutes) isClientFrame_Body() {}
+
+func (*ClientFrame_GetRange) isClientFrame_Body() {}
+
+func (*ClientFrame_InitRoutes) isClientFrame_Body() {}
+
+func (*ClientFrame_SetClusters) isClientFrame_Body() {}
+
+func (*ClientFrame_SetRoutes) isClientFrame_Body() {}
+
+func (*ClientFrame_Spread) isClientFrame_Body() {}
+
+func (*ClientFrame_Drain) isClientFrame_Body() {}
+
+func (*ClientFrame_CopyValues) isClientFrame_Body() {}
+
+func (*ClientFrame_GiveRange) isClientFrame_Body() {}
+
 // NodeFrame is the response to the request with the same id, or a part of the sequence of a session,
 // or both.
 //
@@ -1933,6 +2086,9 @@ type NodeFrame struct {
 	//	*NodeFrame_Leased
 	//	*NodeFrame_Keys
 	//	*NodeFrame_Script
+	//	*NodeFrame_Routes
+	//	*NodeFrame_RangeState
+	//	*NodeFrame_Drained
 	Body          isNodeFrame_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2284,6 +2440,33 @@ func (x *NodeFrame) GetScript() *Script {
 	return nil
 }
 
+func (x *NodeFrame) GetRoutes() *Routes {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_Routes); ok {
+			return x.Routes
+		}
+	}
+	return nil
+}
+
+func (x *NodeFrame) GetRangeState() *RangeState {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_RangeState); ok {
+			return x.RangeState
+		}
+	}
+	return nil
+}
+
+func (x *NodeFrame) GetDrained() *Drained {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_Drained); ok {
+			return x.Drained
+		}
+	}
+	return nil
+}
+
 type isNodeFrame_Body interface {
 	isNodeFrame_Body()
 }
@@ -2419,6 +2602,18 @@ type NodeFrame_Script struct {
 	Script *Script `protobuf:"bytes,125,opt,name=script,proto3,oneof"`
 }
 
+type NodeFrame_Routes struct {
+	Routes *Routes `protobuf:"bytes,130,opt,name=routes,proto3,oneof"`
+}
+
+type NodeFrame_RangeState struct {
+	RangeState *RangeState `protobuf:"bytes,131,opt,name=range_state,json=rangeState,proto3,oneof"`
+}
+
+type NodeFrame_Drained struct {
+	Drained *Drained `protobuf:"bytes,132,opt,name=drained,proto3,oneof"`
+}
+
 func (*NodeFrame_Problem) isNodeFrame_Body() {}
 
 func (*NodeFrame_Refusal) isNodeFrame_Body() {}
@@ -2482,6 +2677,12 @@ func (*NodeFrame_Leased) isNodeFrame_Body() {}
 func (*NodeFrame_Keys) isNodeFrame_Body() {}
 
 func (*NodeFrame_Script) isNodeFrame_Body() {}
+
+func (*NodeFrame_Routes) isNodeFrame_Body() {}
+
+func (*NodeFrame_RangeState) isNodeFrame_Body() {}
+
+func (*NodeFrame_Drained) isNodeFrame_Body() {}
 
 // RequestHeader identifies a request that changes state, so that it is executed exactly once.
 type RequestHeader struct {
@@ -6526,7 +6727,10 @@ type ReadInfo struct {
 	// Translates log times to times of day, the earliest first.
 	Clocks []*ClockMark `protobuf:"bytes,5,rep,name=clocks,proto3" json:"clocks,omitempty"`
 	// Log time of the read.
-	NowNs         uint64 `protobuf:"varint,6,opt,name=now_ns,json=nowNs,proto3" json:"now_ns,omitempty"`
+	NowNs uint64 `protobuf:"varint,6,opt,name=now_ns,json=nowNs,proto3" json:"now_ns,omitempty"`
+	// Set in a federation, unless the read has a path other than "/" and the cluster serves all of it. The answer then lacks what other
+	// clusters have. The table is that of the same state as the answer.
+	Routes        *RouteTable `protobuf:"bytes,7,opt,name=routes,proto3" json:"routes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6601,6 +6805,13 @@ func (x *ReadInfo) GetNowNs() uint64 {
 		return x.NowNs
 	}
 	return 0
+}
+
+func (x *ReadInfo) GetRoutes() *RouteTable {
+	if x != nil {
+		return x.Routes
+	}
+	return nil
 }
 
 // ClockMark maps a log time to the leader's wall clock. Both have advanced at the same rate since then.
@@ -10236,7 +10447,9 @@ type Status struct {
 	// 0 while quorum is set. Otherwise the time since the node last proved that it was up to date, or since it started.
 	LagNs int64 `protobuf:"varint,119,opt,name=lag_ns,json=lagNs,proto3" json:"lag_ns,omitempty"`
 	// Empty unless the node sees a split brain.
-	SplitBrain    []*SplitBrain `protobuf:"bytes,120,rep,name=split_brain,json=splitBrain,proto3" json:"split_brain,omitempty"`
+	SplitBrain []*SplitBrain `protobuf:"bytes,120,rep,name=split_brain,json=splitBrain,proto3" json:"split_brain,omitempty"`
+	// The node's option federation.
+	Federation    string `protobuf:"bytes,130,opt,name=federation,proto3" json:"federation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10549,6 +10762,13 @@ func (x *Status) GetSplitBrain() []*SplitBrain {
 		return x.SplitBrain
 	}
 	return nil
+}
+
+func (x *Status) GetFederation() string {
+	if x != nil {
+		return x.Federation
+	}
+	return ""
 }
 
 // SplitBrain says that a node does not share the history of the node that reports it. See "Split brain" in docs/repair.md.
@@ -12747,6 +12967,1245 @@ func (x *SetACLResponse) GetDone() *Done {
 	return nil
 }
 
+type GetRoutesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Routes        *Routes                `protobuf:"bytes,130,opt,name=routes,proto3" json:"routes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetRoutesResponse) Reset() {
+	*x = GetRoutesResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetRoutesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetRoutesResponse) ProtoMessage() {}
+
+func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetRoutesResponse.ProtoReflect.Descriptor instead.
+func (*GetRoutesResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
+}
+
+func (x *GetRoutesResponse) GetRoutes() *Routes {
+	if x != nil {
+		return x.Routes
+	}
+	return nil
+}
+
+type GetRangeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	RangeState    *RangeState            `protobuf:"bytes,131,opt,name=range_state,json=rangeState,proto3" json:"range_state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetRangeResponse) Reset() {
+	*x = GetRangeResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetRangeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetRangeResponse) ProtoMessage() {}
+
+func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetRangeResponse.ProtoReflect.Descriptor instead.
+func (*GetRangeResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
+}
+
+func (x *GetRangeResponse) GetRangeState() *RangeState {
+	if x != nil {
+		return x.RangeState
+	}
+	return nil
+}
+
+type InitRoutesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InitRoutesResponse) Reset() {
+	*x = InitRoutesResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InitRoutesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InitRoutesResponse) ProtoMessage() {}
+
+func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InitRoutesResponse.ProtoReflect.Descriptor instead.
+func (*InitRoutesResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
+}
+
+func (x *InitRoutesResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+type SetClustersResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetClustersResponse) Reset() {
+	*x = SetClustersResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetClustersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetClustersResponse) ProtoMessage() {}
+
+func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetClustersResponse.ProtoReflect.Descriptor instead.
+func (*SetClustersResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
+}
+
+func (x *SetClustersResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+type SetRoutesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetRoutesResponse) Reset() {
+	*x = SetRoutesResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetRoutesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetRoutesResponse) ProtoMessage() {}
+
+func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetRoutesResponse.ProtoReflect.Descriptor instead.
+func (*SetRoutesResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
+}
+
+func (x *SetRoutesResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+type SpreadResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SpreadResponse) Reset() {
+	*x = SpreadResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SpreadResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SpreadResponse) ProtoMessage() {}
+
+func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SpreadResponse.ProtoReflect.Descriptor instead.
+func (*SpreadResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
+}
+
+func (x *SpreadResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+type DrainResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Drained       *Drained               `protobuf:"bytes,132,opt,name=drained,proto3" json:"drained,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainResponse) Reset() {
+	*x = DrainResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainResponse) ProtoMessage() {}
+
+func (x *DrainResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
+func (*DrainResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
+}
+
+func (x *DrainResponse) GetDrained() *Drained {
+	if x != nil {
+		return x.Drained
+	}
+	return nil
+}
+
+type CopyValuesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopyValuesResponse) Reset() {
+	*x = CopyValuesResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopyValuesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopyValuesResponse) ProtoMessage() {}
+
+func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopyValuesResponse.ProtoReflect.Descriptor instead.
+func (*CopyValuesResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
+}
+
+func (x *CopyValuesResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+type GiveRangeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GiveRangeResponse) Reset() {
+	*x = GiveRangeResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GiveRangeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GiveRangeResponse) ProtoMessage() {}
+
+func (x *GiveRangeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GiveRangeResponse.ProtoReflect.Descriptor instead.
+func (*GiveRangeResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
+}
+
+func (x *GiveRangeResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+// GetRoutes returns the cluster's table. All other requests below are for operators; docs/protocol.md gives their order.
+type GetRoutes struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Consistency   *Consistency           `protobuf:"bytes,1,opt,name=consistency,proto3" json:"consistency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetRoutes) Reset() {
+	*x = GetRoutes{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetRoutes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetRoutes) ProtoMessage() {}
+
+func (x *GetRoutes) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetRoutes.ProtoReflect.Descriptor instead.
+func (*GetRoutes) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
+}
+
+func (x *GetRoutes) GetConsistency() *Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return nil
+}
+
+type Routes struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Unset if the cluster belongs to no federation.
+	Table *RouteTable `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
+	// Only for operators: the drain that lasts, if any.
+	Draining      *Draining `protobuf:"bytes,2,opt,name=draining,proto3" json:"draining,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Routes) Reset() {
+	*x = Routes{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Routes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Routes) ProtoMessage() {}
+
+func (x *Routes) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Routes.ProtoReflect.Descriptor instead.
+func (*Routes) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
+}
+
+func (x *Routes) GetTable() *RouteTable {
+	if x != nil {
+		return x.Table
+	}
+	return nil
+}
+
+func (x *Routes) GetDraining() *Draining {
+	if x != nil {
+		return x.Draining
+	}
+	return nil
+}
+
+// Draining describes a range that takes no new requests, because it is about to move.
+type Draining struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Range         *Range                 `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
+	To            string                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	Number        uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Draining) Reset() {
+	*x = Draining{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Draining) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Draining) ProtoMessage() {}
+
+func (x *Draining) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Draining.ProtoReflect.Descriptor instead.
+func (*Draining) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
+}
+
+func (x *Draining) GetRange() *Range {
+	if x != nil {
+		return x.Range
+	}
+	return nil
+}
+
+func (x *Draining) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *Draining) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+// GetRange returns what the cluster has in a range, whether or not it serves that range.
+type GetRange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Range *Range                 `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
+	// Asks for a page of values, after this path, instead of the summary.
+	List          bool   `protobuf:"varint,2,opt,name=list,proto3" json:"list,omitempty"`
+	After         string `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetRange) Reset() {
+	*x = GetRange{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetRange) ProtoMessage() {}
+
+func (x *GetRange) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetRange.ProtoReflect.Descriptor instead.
+func (*GetRange) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
+}
+
+func (x *GetRange) GetRange() *Range {
+	if x != nil {
+		return x.Range
+	}
+	return nil
+}
+
+func (x *GetRange) GetList() bool {
+	if x != nil {
+		return x.List
+	}
+	return false
+}
+
+func (x *GetRange) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+type RangeState struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The cluster serves some of the range, or is unconfirmed and does not know.
+	Served bool `protobuf:"varint,1,opt,name=served,proto3" json:"served,omitempty"`
+	// The number of the cluster's drain, or 0.
+	Drain uint64 `protobuf:"varint,2,opt,name=drain,proto3" json:"drain,omitempty"`
+	// The summary. busy counts the locks with a grant, a waiter or a lock delay. locks has the first of them, with their first holders.
+	Busy       uint64  `protobuf:"varint,3,opt,name=busy,proto3" json:"busy,omitempty"`
+	Locks      []*Lock `protobuf:"bytes,4,rep,name=locks,proto3" json:"locks,omitempty"`
+	Values     uint64  `protobuf:"varint,5,opt,name=values,proto3" json:"values,omitempty"`
+	ValueBytes uint64  `protobuf:"varint,6,opt,name=value_bytes,json=valueBytes,proto3" json:"value_bytes,omitempty"`
+	Digest     uint64  `protobuf:"fixed64,7,opt,name=digest,proto3" json:"digest,omitempty"`
+	// What the whole cluster still has room for.
+	FreeLocks      uint64 `protobuf:"varint,8,opt,name=free_locks,json=freeLocks,proto3" json:"free_locks,omitempty"`
+	FreeValueBytes uint64 `protobuf:"varint,9,opt,name=free_value_bytes,json=freeValueBytes,proto3" json:"free_value_bytes,omitempty"`
+	// The page, which fits into one CopyValues.
+	Page          []*CopiedValue `protobuf:"bytes,10,rep,name=page,proto3" json:"page,omitempty"`
+	More          bool           `protobuf:"varint,11,opt,name=more,proto3" json:"more,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RangeState) Reset() {
+	*x = RangeState{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RangeState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RangeState) ProtoMessage() {}
+
+func (x *RangeState) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RangeState.ProtoReflect.Descriptor instead.
+func (*RangeState) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
+}
+
+func (x *RangeState) GetServed() bool {
+	if x != nil {
+		return x.Served
+	}
+	return false
+}
+
+func (x *RangeState) GetDrain() uint64 {
+	if x != nil {
+		return x.Drain
+	}
+	return 0
+}
+
+func (x *RangeState) GetBusy() uint64 {
+	if x != nil {
+		return x.Busy
+	}
+	return 0
+}
+
+func (x *RangeState) GetLocks() []*Lock {
+	if x != nil {
+		return x.Locks
+	}
+	return nil
+}
+
+func (x *RangeState) GetValues() uint64 {
+	if x != nil {
+		return x.Values
+	}
+	return 0
+}
+
+func (x *RangeState) GetValueBytes() uint64 {
+	if x != nil {
+		return x.ValueBytes
+	}
+	return 0
+}
+
+func (x *RangeState) GetDigest() uint64 {
+	if x != nil {
+		return x.Digest
+	}
+	return 0
+}
+
+func (x *RangeState) GetFreeLocks() uint64 {
+	if x != nil {
+		return x.FreeLocks
+	}
+	return 0
+}
+
+func (x *RangeState) GetFreeValueBytes() uint64 {
+	if x != nil {
+		return x.FreeValueBytes
+	}
+	return 0
+}
+
+func (x *RangeState) GetPage() []*CopiedValue {
+	if x != nil {
+		return x.Page
+	}
+	return nil
+}
+
+func (x *RangeState) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+// InitRoutes makes the cluster the first one of a federation, and the owner of all paths.
+type InitRoutes struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Federation    string                 `protobuf:"bytes,2,opt,name=federation,proto3" json:"federation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InitRoutes) Reset() {
+	*x = InitRoutes{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InitRoutes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InitRoutes) ProtoMessage() {}
+
+func (x *InitRoutes) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InitRoutes.ProtoReflect.Descriptor instead.
+func (*InitRoutes) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
+}
+
+func (x *InitRoutes) GetHeader() *RequestHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *InitRoutes) GetFederation() string {
+	if x != nil {
+		return x.Federation
+	}
+	return ""
+}
+
+// SetClusters merges news of clusters into the table. News other than addresses ends a drain.
+type SetClusters struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Federation    string                 `protobuf:"bytes,2,opt,name=federation,proto3" json:"federation,omitempty"`
+	Clusters      []*FederatedCluster    `protobuf:"bytes,3,rep,name=clusters,proto3" json:"clusters,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetClusters) Reset() {
+	*x = SetClusters{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetClusters) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetClusters) ProtoMessage() {}
+
+func (x *SetClusters) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetClusters.ProtoReflect.Descriptor instead.
+func (*SetClusters) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
+}
+
+func (x *SetClusters) GetHeader() *RequestHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *SetClusters) GetFederation() string {
+	if x != nil {
+		return x.Federation
+	}
+	return ""
+}
+
+func (x *SetClusters) GetClusters() []*FederatedCluster {
+	if x != nil {
+		return x.Clusters
+	}
+	return nil
+}
+
+// SetRoutes merges routes into the table. Both tables must have the same clusters, epochs and stages.
+type SetRoutes struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Table  *RouteTable            `protobuf:"bytes,2,opt,name=table,proto3" json:"table,omitempty"`
+	// The table is the merge of those of all clusters, and confirms an unconfirmed cluster. Otherwise both tables must be confirmed.
+	Confirm       bool `protobuf:"varint,3,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetRoutes) Reset() {
+	*x = SetRoutes{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetRoutes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetRoutes) ProtoMessage() {}
+
+func (x *SetRoutes) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetRoutes.ProtoReflect.Descriptor instead.
+func (*SetRoutes) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
+}
+
+func (x *SetRoutes) GetHeader() *RequestHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *SetRoutes) GetTable() *RouteTable {
+	if x != nil {
+		return x.Table
+	}
+	return nil
+}
+
+func (x *SetRoutes) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
+// Spread divides a namespace into slots.
+type Spread struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Spread) Reset() {
+	*x = Spread{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Spread) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Spread) ProtoMessage() {}
+
+func (x *Spread) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Spread.ProtoReflect.Descriptor instead.
+func (*Spread) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
+}
+
+func (x *Spread) GetHeader() *RequestHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *Spread) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+// Drain begins, prolongs or ends the drain of a range.
+type Drain struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Range  *Range                 `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`
+	To     string                 `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
+	// 0 begins a drain, or joins one with the same range and target.
+	Number uint64 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
+	// How long the drain lasts from now, at most a minute. 0 ends it.
+	ForNs         int64 `protobuf:"varint,5,opt,name=for_ns,json=forNs,proto3" json:"for_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Drain) Reset() {
+	*x = Drain{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Drain) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Drain) ProtoMessage() {}
+
+func (x *Drain) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Drain.ProtoReflect.Descriptor instead.
+func (*Drain) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
+}
+
+func (x *Drain) GetHeader() *RequestHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *Drain) GetRange() *Range {
+	if x != nil {
+		return x.Range
+	}
+	return nil
+}
+
+func (x *Drain) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *Drain) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Drain) GetForNs() int64 {
+	if x != nil {
+		return x.ForNs
+	}
+	return 0
+}
+
+type Drained struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Position      *Position              `protobuf:"bytes,2,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Drained) Reset() {
+	*x = Drained{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Drained) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Drained) ProtoMessage() {}
+
+func (x *Drained) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Drained.ProtoReflect.Descriptor instead.
+func (*Drained) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
+}
+
+func (x *Drained) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Drained) GetPosition() *Position {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+// CopyValues writes values in a range that the cluster does not serve.
+type CopyValues struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Range  *Range                 `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`
+	// The cluster refuses a lower number than it has seen for a path.
+	Number uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	// At most 256, sorted by path.
+	Values        []*CopiedValue `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopyValues) Reset() {
+	*x = CopyValues{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopyValues) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopyValues) ProtoMessage() {}
+
+func (x *CopyValues) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopyValues.ProtoReflect.Descriptor instead.
+func (*CopyValues) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{174}
+}
+
+func (x *CopyValues) GetHeader() *RequestHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *CopyValues) GetRange() *Range {
+	if x != nil {
+		return x.Range
+	}
+	return nil
+}
+
+func (x *CopyValues) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *CopyValues) GetValues() []*CopiedValue {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+// GiveRange routes the range of a drain to its target, if the range is idle and its values have this digest.
+type GiveRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	Digest        uint64                 `protobuf:"fixed64,3,opt,name=digest,proto3" json:"digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GiveRange) Reset() {
+	*x = GiveRange{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GiveRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GiveRange) ProtoMessage() {}
+
+func (x *GiveRange) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GiveRange.ProtoReflect.Descriptor instead.
+func (*GiveRange) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{175}
+}
+
+func (x *GiveRange) GetHeader() *RequestHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *GiveRange) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *GiveRange) GetDigest() uint64 {
+	if x != nil {
+		return x.Digest
+	}
+	return 0
+}
+
 type OpenSession_Outer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -12757,7 +14216,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12769,7 +14228,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12820,7 +14279,7 @@ type Description_Holder struct {
 
 func (x *Description_Holder) Reset() {
 	*x = Description_Holder{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12832,7 +14291,7 @@ func (x *Description_Holder) String() string {
 func (*Description_Holder) ProtoMessage() {}
 
 func (x *Description_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12909,7 +14368,7 @@ type Description_Request struct {
 
 func (x *Description_Request) Reset() {
 	*x = Description_Request{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12921,7 +14380,7 @@ func (x *Description_Request) String() string {
 func (*Description_Request) ProtoMessage() {}
 
 func (x *Description_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12971,7 +14430,7 @@ type Cluster_Node struct {
 
 func (x *Cluster_Node) Reset() {
 	*x = Cluster_Node{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12983,7 +14442,7 @@ func (x *Cluster_Node) String() string {
 func (*Cluster_Node) ProtoMessage() {}
 
 func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13034,7 +14493,7 @@ type Cluster_Finding struct {
 
 func (x *Cluster_Finding) Reset() {
 	*x = Cluster_Finding{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13046,7 +14505,7 @@ func (x *Cluster_Finding) String() string {
 func (*Cluster_Finding) ProtoMessage() {}
 
 func (x *Cluster_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13141,7 +14600,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05start\x18\x02 \x01(\x04R\x05start\x12\x18\n" +
 	"\aprocess\x18\x03 \x01(\x04R\aprocess\x12\x12\n" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05index\x18\x05 \x01(\x04R\x05index\"\xe5\x02\n" +
+	"\x05index\x18\x05 \x01(\x04R\x05index\"\x85\x03\n" +
 	"\aWelcome\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +
@@ -13154,7 +14613,10 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"cluster_id\x18\b \x01(\tR\tclusterId\x12=\n" +
 	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\x12\x12\n" +
 	"\x04load\x18\n" +
-	" \x01(\rR\x04load\"\xdf\x12\n" +
+	" \x01(\rR\x04load\x12\x1e\n" +
+	"\n" +
+	"federation\x18\v \x01(\tR\n" +
+	"federation\"\xdb\x16\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rtrace_context\x18\x12 \x01(\fR\ftraceContext\x12=\n" +
@@ -13206,8 +14668,22 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"awaitLease\x12:\n" +
 	"\vchange_keys\x18| \x01(\v2\x17.lockstep.v1.ChangeKeysH\x00R\n" +
 	"changeKeys\x12=\n" +
-	"\fshare_script\x18} \x01(\v2\x18.lockstep.v1.ShareScriptH\x00R\vshareScriptB\x06\n" +
-	"\x04body\"\xd7\x0e\n" +
+	"\fshare_script\x18} \x01(\v2\x18.lockstep.v1.ShareScriptH\x00R\vshareScript\x128\n" +
+	"\n" +
+	"get_routes\x18\x82\x01 \x01(\v2\x16.lockstep.v1.GetRoutesH\x00R\tgetRoutes\x125\n" +
+	"\tget_range\x18\x83\x01 \x01(\v2\x15.lockstep.v1.GetRangeH\x00R\bgetRange\x12;\n" +
+	"\vinit_routes\x18\x84\x01 \x01(\v2\x17.lockstep.v1.InitRoutesH\x00R\n" +
+	"initRoutes\x12>\n" +
+	"\fset_clusters\x18\x85\x01 \x01(\v2\x18.lockstep.v1.SetClustersH\x00R\vsetClusters\x128\n" +
+	"\n" +
+	"set_routes\x18\x86\x01 \x01(\v2\x16.lockstep.v1.SetRoutesH\x00R\tsetRoutes\x12.\n" +
+	"\x06spread\x18\x87\x01 \x01(\v2\x13.lockstep.v1.SpreadH\x00R\x06spread\x12+\n" +
+	"\x05drain\x18\x88\x01 \x01(\v2\x12.lockstep.v1.DrainH\x00R\x05drain\x12;\n" +
+	"\vcopy_values\x18\x89\x01 \x01(\v2\x17.lockstep.v1.CopyValuesH\x00R\n" +
+	"copyValues\x128\n" +
+	"\n" +
+	"give_range\x18\x8a\x01 \x01(\v2\x16.lockstep.v1.GiveRangeH\x00R\tgiveRangeB\x06\n" +
+	"\x04body\"\xf7\x0f\n" +
 	"\tNodeFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\asession\x18\x13 \x01(\x04R\asession\x12\x1a\n" +
@@ -13247,7 +14723,11 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\rleftover_list\x18n \x01(\v2\x19.lockstep.v1.LeftoverListH\x00R\fleftoverList\x12-\n" +
 	"\x06leased\x18x \x01(\v2\x13.lockstep.v1.LeasedH\x00R\x06leased\x12'\n" +
 	"\x04keys\x18| \x01(\v2\x11.lockstep.v1.KeysH\x00R\x04keys\x12-\n" +
-	"\x06script\x18} \x01(\v2\x13.lockstep.v1.ScriptH\x00R\x06scriptB\x06\n" +
+	"\x06script\x18} \x01(\v2\x13.lockstep.v1.ScriptH\x00R\x06script\x12.\n" +
+	"\x06routes\x18\x82\x01 \x01(\v2\x13.lockstep.v1.RoutesH\x00R\x06routes\x12;\n" +
+	"\vrange_state\x18\x83\x01 \x01(\v2\x17.lockstep.v1.RangeStateH\x00R\n" +
+	"rangeState\x121\n" +
+	"\adrained\x18\x84\x01 \x01(\v2\x14.lockstep.v1.DrainedH\x00R\adrainedB\x06\n" +
 	"\x04body\"\xd4\x01\n" +
 	"\rRequestHeader\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
@@ -13575,14 +15055,15 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vinterrupted\x18\x04 \x01(\bR\vinterrupted\":\n" +
 	"\vConsistency\x12\x1e\n" +
 	"\bstale_ns\x18\x01 \x01(\x03H\x00R\astaleNs\x88\x01\x01B\v\n" +
-	"\t_stale_ns\"\xd3\x01\n" +
+	"\t_stale_ns\"\x84\x02\n" +
 	"\bReadInfo\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x121\n" +
 	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\"\n" +
 	"\flinearizable\x18\x03 \x01(\bR\flinearizable\x12\x15\n" +
 	"\x06age_ns\x18\x04 \x01(\x03R\x05ageNs\x12.\n" +
 	"\x06clocks\x18\x05 \x03(\v2\x16.lockstep.v1.ClockMarkR\x06clocks\x12\x15\n" +
-	"\x06now_ns\x18\x06 \x01(\x04R\x05nowNs\"F\n" +
+	"\x06now_ns\x18\x06 \x01(\x04R\x05nowNs\x12/\n" +
+	"\x06routes\x18\a \x01(\v2\x17.lockstep.v1.RouteTableR\x06routes\"F\n" +
 	"\tClockMark\x12\x1e\n" +
 	"\vlog_time_ns\x18\x01 \x01(\x04R\tlogTimeNs\x12\x19\n" +
 	"\bclock_ns\x18\x02 \x01(\x03R\aclockNs\"\xbc\x01\n" +
@@ -13911,7 +15392,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\bcritical\x18\x01 \x01(\bR\bcritical\x12\x12\n" +
 	"\x04what\x18\x02 \x01(\tR\x04what\x12\x16\n" +
 	"\x06remedy\x18\x03 \x01(\tR\x06remedy\"\v\n" +
-	"\tGetStatus\"\xb0\n" +
+	"\tGetStatus\"\xd1\n" +
 	"\n" +
 	"\x06Status\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
@@ -13959,7 +15440,10 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x03lag\x18r \x01(\x04R\x03lag\x12\x15\n" +
 	"\x06lag_ns\x18w \x01(\x03R\x05lagNs\x128\n" +
 	"\vsplit_brain\x18x \x03(\v2\x17.lockstep.v1.SplitBrainR\n" +
-	"splitBrainB\f\n" +
+	"splitBrain\x12\x1f\n" +
+	"\n" +
+	"federation\x18\x82\x01 \x01(\tR\n" +
+	"federationB\f\n" +
 	"\n" +
 	"_disk_free\"L\n" +
 	"\n" +
@@ -14080,7 +15564,93 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x0eGetACLResponse\x12\"\n" +
 	"\x03acl\x18F \x01(\v2\x10.lockstep.v1.ACLR\x03acl\"7\n" +
 	"\x0eSetACLResponse\x12%\n" +
-	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done*X\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"A\n" +
+	"\x11GetRoutesResponse\x12,\n" +
+	"\x06routes\x18\x82\x01 \x01(\v2\x13.lockstep.v1.RoutesR\x06routes\"M\n" +
+	"\x10GetRangeResponse\x129\n" +
+	"\vrange_state\x18\x83\x01 \x01(\v2\x17.lockstep.v1.RangeStateR\n" +
+	"rangeState\";\n" +
+	"\x12InitRoutesResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"<\n" +
+	"\x13SetClustersResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\":\n" +
+	"\x11SetRoutesResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"7\n" +
+	"\x0eSpreadResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"@\n" +
+	"\rDrainResponse\x12/\n" +
+	"\adrained\x18\x84\x01 \x01(\v2\x14.lockstep.v1.DrainedR\adrained\";\n" +
+	"\x12CopyValuesResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\":\n" +
+	"\x11GiveRangeResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"G\n" +
+	"\tGetRoutes\x12:\n" +
+	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"j\n" +
+	"\x06Routes\x12-\n" +
+	"\x05table\x18\x01 \x01(\v2\x17.lockstep.v1.RouteTableR\x05table\x121\n" +
+	"\bdraining\x18\x02 \x01(\v2\x15.lockstep.v1.DrainingR\bdraining\"\\\n" +
+	"\bDraining\x12(\n" +
+	"\x05range\x18\x01 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x04R\x06number\"^\n" +
+	"\bGetRange\x12(\n" +
+	"\x05range\x18\x01 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x12\n" +
+	"\x04list\x18\x02 \x01(\bR\x04list\x12\x14\n" +
+	"\x05after\x18\x03 \x01(\tR\x05after\"\xd3\x02\n" +
+	"\n" +
+	"RangeState\x12\x16\n" +
+	"\x06served\x18\x01 \x01(\bR\x06served\x12\x14\n" +
+	"\x05drain\x18\x02 \x01(\x04R\x05drain\x12\x12\n" +
+	"\x04busy\x18\x03 \x01(\x04R\x04busy\x12'\n" +
+	"\x05locks\x18\x04 \x03(\v2\x11.lockstep.v1.LockR\x05locks\x12\x16\n" +
+	"\x06values\x18\x05 \x01(\x04R\x06values\x12\x1f\n" +
+	"\vvalue_bytes\x18\x06 \x01(\x04R\n" +
+	"valueBytes\x12\x16\n" +
+	"\x06digest\x18\a \x01(\x06R\x06digest\x12\x1d\n" +
+	"\n" +
+	"free_locks\x18\b \x01(\x04R\tfreeLocks\x12(\n" +
+	"\x10free_value_bytes\x18\t \x01(\x04R\x0efreeValueBytes\x12,\n" +
+	"\x04page\x18\n" +
+	" \x03(\v2\x18.lockstep.v1.CopiedValueR\x04page\x12\x12\n" +
+	"\x04more\x18\v \x01(\bR\x04more\"`\n" +
+	"\n" +
+	"InitRoutes\x122\n" +
+	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x1e\n" +
+	"\n" +
+	"federation\x18\x02 \x01(\tR\n" +
+	"federation\"\x9c\x01\n" +
+	"\vSetClusters\x122\n" +
+	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x1e\n" +
+	"\n" +
+	"federation\x18\x02 \x01(\tR\n" +
+	"federation\x129\n" +
+	"\bclusters\x18\x03 \x03(\v2\x1d.lockstep.v1.FederatedClusterR\bclusters\"\x88\x01\n" +
+	"\tSetRoutes\x122\n" +
+	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12-\n" +
+	"\x05table\x18\x02 \x01(\v2\x17.lockstep.v1.RouteTableR\x05table\x12\x18\n" +
+	"\aconfirm\x18\x03 \x01(\bR\aconfirm\"P\n" +
+	"\x06Spread\x122\n" +
+	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\"\xa4\x01\n" +
+	"\x05Drain\x122\n" +
+	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12(\n" +
+	"\x05range\x18\x02 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x0e\n" +
+	"\x02to\x18\x03 \x01(\tR\x02to\x12\x16\n" +
+	"\x06number\x18\x04 \x01(\x04R\x06number\x12\x15\n" +
+	"\x06for_ns\x18\x05 \x01(\x03R\x05forNs\"T\n" +
+	"\aDrained\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x121\n" +
+	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\xb4\x01\n" +
+	"\n" +
+	"CopyValues\x122\n" +
+	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12(\n" +
+	"\x05range\x18\x02 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x04R\x06number\x120\n" +
+	"\x06values\x18\x04 \x03(\v2\x18.lockstep.v1.CopiedValueR\x06values\"o\n" +
+	"\tGiveRange\x122\n" +
+	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x16\n" +
+	"\x06digest\x18\x03 \x01(\x06R\x06digest*X\n" +
 	"\x05Alone\x12\x15\n" +
 	"\x11ALONE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eALONE_STARTING\x10\x01\x12\x11\n" +
@@ -14120,7 +15690,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\fGetWaitGraph\x12\x19.lockstep.v1.GetWaitGraph\x1a!.lockstep.v1.GetWaitGraphResponse\x12=\n" +
 	"\aExplain\x12\x14.lockstep.v1.Explain\x1a\x1c.lockstep.v1.ExplainResponse\x12I\n" +
 	"\vListHistory\x12\x18.lockstep.v1.ListHistory\x1a .lockstep.v1.ListHistoryResponse\x12;\n" +
-	"\x05Watch\x12\x17.lockstep.v1.StartWatch\x1a\x17.lockstep.v1.WatchFrame0\x012\xf0\x03\n" +
+	"\x05Watch\x12\x17.lockstep.v1.StartWatch\x1a\x17.lockstep.v1.WatchFrame0\x012\xd1\b\n" +
 	"\x0eClusterService\x12C\n" +
 	"\tGetStatus\x12\x16.lockstep.v1.GetStatus\x1a\x1e.lockstep.v1.GetStatusResponse\x12F\n" +
 	"\n" +
@@ -14128,7 +15698,18 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vListMembers\x12\x18.lockstep.v1.ListMembers\x1a .lockstep.v1.ListMembersResponse\x12L\n" +
 	"\fChangeMember\x12\x19.lockstep.v1.ChangeMember\x1a!.lockstep.v1.ChangeMemberResponse\x12:\n" +
 	"\x06GetACL\x12\x13.lockstep.v1.GetACL\x1a\x1b.lockstep.v1.GetACLResponse\x12:\n" +
-	"\x06SetACL\x12\x13.lockstep.v1.SetACL\x1a\x1b.lockstep.v1.SetACLResponse\x12@\n" +
+	"\x06SetACL\x12\x13.lockstep.v1.SetACL\x1a\x1b.lockstep.v1.SetACLResponse\x12C\n" +
+	"\tGetRoutes\x12\x16.lockstep.v1.GetRoutes\x1a\x1e.lockstep.v1.GetRoutesResponse\x12@\n" +
+	"\bGetRange\x12\x15.lockstep.v1.GetRange\x1a\x1d.lockstep.v1.GetRangeResponse\x12F\n" +
+	"\n" +
+	"InitRoutes\x12\x17.lockstep.v1.InitRoutes\x1a\x1f.lockstep.v1.InitRoutesResponse\x12I\n" +
+	"\vSetClusters\x12\x18.lockstep.v1.SetClusters\x1a .lockstep.v1.SetClustersResponse\x12C\n" +
+	"\tSetRoutes\x12\x16.lockstep.v1.SetRoutes\x1a\x1e.lockstep.v1.SetRoutesResponse\x12:\n" +
+	"\x06Spread\x12\x13.lockstep.v1.Spread\x1a\x1b.lockstep.v1.SpreadResponse\x127\n" +
+	"\x05Drain\x12\x12.lockstep.v1.Drain\x1a\x1a.lockstep.v1.DrainResponse\x12F\n" +
+	"\n" +
+	"CopyValues\x12\x17.lockstep.v1.CopyValues\x1a\x1f.lockstep.v1.CopyValuesResponse\x12C\n" +
+	"\tGiveRange\x12\x16.lockstep.v1.GiveRange\x1a\x1e.lockstep.v1.GiveRangeResponse\x12@\n" +
 	"\x06Backup\x12\x1a.lockstep.v1.BackupRequest\x1a\x18.lockstep.v1.BackupFrame0\x01B%Z#lockstep/api/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
@@ -14144,7 +15725,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 159)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 181)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                      // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
@@ -14309,30 +15890,56 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*ChangeMemberResponse)(nil),    // 160: lockstep.v1.ChangeMemberResponse
 	(*GetACLResponse)(nil),          // 161: lockstep.v1.GetACLResponse
 	(*SetACLResponse)(nil),          // 162: lockstep.v1.SetACLResponse
-	(*OpenSession_Outer)(nil),       // 163: lockstep.v1.OpenSession.Outer
-	(*Description_Holder)(nil),      // 164: lockstep.v1.Description.Holder
-	(*Description_Request)(nil),     // 165: lockstep.v1.Description.Request
-	(*Cluster_Node)(nil),            // 166: lockstep.v1.Cluster.Node
-	(*Cluster_Finding)(nil),         // 167: lockstep.v1.Cluster.Finding
-	(*Member)(nil),                  // 168: lockstep.v1.Member
-	(*Problem)(nil),                 // 169: lockstep.v1.Problem
-	(*Refusal)(nil),                 // 170: lockstep.v1.Refusal
-	(*Position)(nil),                // 171: lockstep.v1.Position
-	(Mode)(0),                       // 172: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 173: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 174: lockstep.v1.Grant
-	(KeyAction)(0),                  // 175: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),             // 176: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 177: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 178: lockstep.v1.WaitOutcome
-	(*Event)(nil),                   // 179: lockstep.v1.Event
-	(*Lock)(nil),                    // 180: lockstep.v1.Lock
-	(Policy)(0),                     // 181: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 182: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 183: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 184: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 185: lockstep.v1.LockDelay
-	(*Attempts)(nil),                // 186: lockstep.v1.Attempts
+	(*GetRoutesResponse)(nil),       // 163: lockstep.v1.GetRoutesResponse
+	(*GetRangeResponse)(nil),        // 164: lockstep.v1.GetRangeResponse
+	(*InitRoutesResponse)(nil),      // 165: lockstep.v1.InitRoutesResponse
+	(*SetClustersResponse)(nil),     // 166: lockstep.v1.SetClustersResponse
+	(*SetRoutesResponse)(nil),       // 167: lockstep.v1.SetRoutesResponse
+	(*SpreadResponse)(nil),          // 168: lockstep.v1.SpreadResponse
+	(*DrainResponse)(nil),           // 169: lockstep.v1.DrainResponse
+	(*CopyValuesResponse)(nil),      // 170: lockstep.v1.CopyValuesResponse
+	(*GiveRangeResponse)(nil),       // 171: lockstep.v1.GiveRangeResponse
+	(*GetRoutes)(nil),               // 172: lockstep.v1.GetRoutes
+	(*Routes)(nil),                  // 173: lockstep.v1.Routes
+	(*Draining)(nil),                // 174: lockstep.v1.Draining
+	(*GetRange)(nil),                // 175: lockstep.v1.GetRange
+	(*RangeState)(nil),              // 176: lockstep.v1.RangeState
+	(*InitRoutes)(nil),              // 177: lockstep.v1.InitRoutes
+	(*SetClusters)(nil),             // 178: lockstep.v1.SetClusters
+	(*SetRoutes)(nil),               // 179: lockstep.v1.SetRoutes
+	(*Spread)(nil),                  // 180: lockstep.v1.Spread
+	(*Drain)(nil),                   // 181: lockstep.v1.Drain
+	(*Drained)(nil),                 // 182: lockstep.v1.Drained
+	(*CopyValues)(nil),              // 183: lockstep.v1.CopyValues
+	(*GiveRange)(nil),               // 184: lockstep.v1.GiveRange
+	(*OpenSession_Outer)(nil),       // 185: lockstep.v1.OpenSession.Outer
+	(*Description_Holder)(nil),      // 186: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),     // 187: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),            // 188: lockstep.v1.Cluster.Node
+	(*Cluster_Finding)(nil),         // 189: lockstep.v1.Cluster.Finding
+	(*Member)(nil),                  // 190: lockstep.v1.Member
+	(*Problem)(nil),                 // 191: lockstep.v1.Problem
+	(*Refusal)(nil),                 // 192: lockstep.v1.Refusal
+	(*Position)(nil),                // 193: lockstep.v1.Position
+	(Mode)(0),                       // 194: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 195: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 196: lockstep.v1.Grant
+	(KeyAction)(0),                  // 197: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),             // 198: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 199: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 200: lockstep.v1.WaitOutcome
+	(*Event)(nil),                   // 201: lockstep.v1.Event
+	(*RouteTable)(nil),              // 202: lockstep.v1.RouteTable
+	(*Lock)(nil),                    // 203: lockstep.v1.Lock
+	(Policy)(0),                     // 204: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 205: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 206: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 207: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 208: lockstep.v1.LockDelay
+	(*Attempts)(nil),                // 209: lockstep.v1.Attempts
+	(*Range)(nil),                   // 210: lockstep.v1.Range
+	(*CopiedValue)(nil),             // 211: lockstep.v1.CopiedValue
+	(*FederatedCluster)(nil),        // 212: lockstep.v1.FederatedCluster
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -14340,9 +15947,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	11,  // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	12,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	168, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	168, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	169, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	190, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	190, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	191, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	10,  // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	17,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	19,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -14383,311 +15990,371 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	36,  // 45: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
 	37,  // 46: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
 	41,  // 47: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	169, // 48: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	170, // 49: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
-	18,  // 50: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 51: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 52: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	25,  // 53: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
-	27,  // 54: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
-	28,  // 55: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
-	30,  // 56: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	51,  // 57: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	53,  // 58: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	56,  // 59: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	76,  // 60: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	79,  // 61: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	81,  // 62: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	120, // 63: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	70,  // 64: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	84,  // 65: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	86,  // 66: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	92,  // 67: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
-	88,  // 68: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
-	45,  // 69: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
-	47,  // 70: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	59,  // 71: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	110, // 72: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	118, // 73: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
-	114, // 74: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	98,  // 75: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	101, // 76: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
-	43,  // 77: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
-	39,  // 78: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
-	42,  // 79: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	171, // 80: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	163, // 81: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	171, // 82: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	171, // 83: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	171, // 84: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
-	16,  // 85: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 86: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	171, // 87: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
-	16,  // 88: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	172, // 89: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	173, // 90: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	174, // 91: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	174, // 92: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	171, // 93: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	171, // 94: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
-	16,  // 95: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	171, // 96: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
-	16,  // 97: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	172, // 98: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
-	16,  // 99: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	172, // 100: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	173, // 101: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
-	38,  // 102: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	175, // 103: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
-	40,  // 104: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	171, // 105: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	174, // 106: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	174, // 107: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	171, // 108: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
-	16,  // 109: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	171, // 110: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
-	16,  // 111: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	171, // 112: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	16,  // 113: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 114: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 115: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
-	2,   // 116: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	174, // 117: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	174, // 118: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	171, // 119: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	176, // 120: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	54,  // 121: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	177, // 122: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	178, // 123: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	171, // 124: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	15,  // 125: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
-	174, // 126: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	174, // 127: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	171, // 128: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	58,  // 129: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
-	60,  // 130: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	3,   // 131: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	171, // 132: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
-	63,  // 133: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	64,  // 134: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	62,  // 135: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	171, // 136: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
-	67,  // 137: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	76,  // 138: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	68,  // 139: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	69,  // 140: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	66,  // 141: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
-	169, // 142: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
-	171, // 143: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	179, // 144: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	171, // 145: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
-	4,   // 146: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	171, // 147: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	179, // 148: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	171, // 149: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
-	73,  // 150: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
-	71,  // 151: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	75,  // 152: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
-	5,   // 153: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
-	180, // 154: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	72,  // 155: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	176, // 156: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
-	71,  // 157: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	78,  // 158: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
-	6,   // 159: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
-	176, // 160: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	72,  // 161: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	71,  // 162: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	177, // 163: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	72,  // 164: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
-	16,  // 165: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	181, // 166: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	182, // 167: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	71,  // 168: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	183, // 169: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	72,  // 170: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	71,  // 171: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	184, // 172: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	72,  // 173: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	71,  // 174: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
-	89,  // 175: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
-	176, // 176: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
-	72,  // 177: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
-	174, // 178: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
-	185, // 179: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
-	90,  // 180: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
-	186, // 181: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
-	177, // 182: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
-	89,  // 183: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
-	71,  // 184: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	180, // 185: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	183, // 186: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	95,  // 187: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	176, // 188: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	72,  // 189: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	93,  // 190: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	164, // 191: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	165, // 192: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
-	94,  // 193: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
-	177, // 194: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	96,  // 195: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
-	172, // 196: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
-	174, // 197: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
-	185, // 198: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
-	177, // 199: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
-	71,  // 200: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	103, // 201: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	104, // 202: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	105, // 203: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	72,  // 204: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	99,  // 205: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	106, // 206: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	71,  // 207: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
-	102, // 208: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
-	102, // 209: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
-	72,  // 210: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
-	7,   // 211: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
-	16,  // 212: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	98,  // 213: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	106, // 214: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
-	8,   // 215: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	111, // 216: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	168, // 217: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	113, // 218: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	113, // 219: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	116, // 220: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	115, // 221: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	113, // 222: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	113, // 223: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	166, // 224: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
-	167, // 225: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
-	168, // 226: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	168, // 227: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	171, // 228: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	125, // 229: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	123, // 230: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	122, // 231: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	121, // 232: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	124, // 233: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
-	169, // 234: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	53,  // 235: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	70,  // 236: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 237: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
-	18,  // 238: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 239: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 240: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	25,  // 241: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
-	25,  // 242: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	59,  // 243: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	25,  // 244: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
-	53,  // 245: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	79,  // 246: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	27,  // 247: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 248: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	27,  // 249: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 250: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	27,  // 251: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	30,  // 252: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	51,  // 253: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	56,  // 254: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	45,  // 255: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	47,  // 256: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	25,  // 257: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	25,  // 258: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	84,  // 259: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	76,  // 260: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	81,  // 261: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	101, // 262: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	86,  // 263: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	88,  // 264: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
-	92,  // 265: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	114, // 266: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	120, // 267: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	118, // 268: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
-	110, // 269: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	110, // 270: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	98,  // 271: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	25,  // 272: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	174, // 273: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	168, // 274: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
-	120, // 275: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
-	17,  // 276: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	19,  // 277: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	21,  // 278: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
-	23,  // 279: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
-	24,  // 280: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	57,  // 281: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	49,  // 282: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
-	52,  // 283: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	77,  // 284: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	128, // 285: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	26,  // 286: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	31,  // 287: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	32,  // 288: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	29,  // 289: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	50,  // 290: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	55,  // 291: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	44,  // 292: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	46,  // 293: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	48,  // 294: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	82,  // 295: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	83,  // 296: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	74,  // 297: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	80,  // 298: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	100, // 299: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	85,  // 300: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	87,  // 301: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
-	91,  // 302: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	112, // 303: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	63,  // 304: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
-	119, // 305: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	117, // 306: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
-	108, // 307: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	109, // 308: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	97,  // 309: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	107, // 310: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	126, // 311: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	130, // 312: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	131, // 313: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	132, // 314: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
-	133, // 315: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
-	134, // 316: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	135, // 317: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	136, // 318: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
-	137, // 319: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	138, // 320: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	129, // 321: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	139, // 322: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	140, // 323: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	141, // 324: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	142, // 325: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	143, // 326: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	144, // 327: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	145, // 328: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	146, // 329: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	147, // 330: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	148, // 331: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	149, // 332: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	150, // 333: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	151, // 334: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	152, // 335: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	153, // 336: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	154, // 337: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
-	155, // 338: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	156, // 339: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	65,  // 340: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	157, // 341: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	158, // 342: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
-	159, // 343: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	160, // 344: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	161, // 345: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	162, // 346: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	127, // 347: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	312, // [312:348] is the sub-list for method output_type
-	276, // [276:312] is the sub-list for method input_type
-	276, // [276:276] is the sub-list for extension type_name
-	276, // [276:276] is the sub-list for extension extendee
-	0,   // [0:276] is the sub-list for field type_name
+	172, // 48: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
+	175, // 49: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
+	177, // 50: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
+	178, // 51: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
+	179, // 52: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
+	180, // 53: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
+	181, // 54: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
+	183, // 55: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
+	184, // 56: lockstep.v1.ClientFrame.give_range:type_name -> lockstep.v1.GiveRange
+	191, // 57: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	192, // 58: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
+	18,  // 59: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 60: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 61: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	25,  // 62: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
+	27,  // 63: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
+	28,  // 64: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
+	30,  // 65: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
+	51,  // 66: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	53,  // 67: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	56,  // 68: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	76,  // 69: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	79,  // 70: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	81,  // 71: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	120, // 72: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	70,  // 73: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	84,  // 74: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	86,  // 75: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	92,  // 76: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	88,  // 77: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
+	45,  // 78: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
+	47,  // 79: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
+	59,  // 80: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	110, // 81: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	118, // 82: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
+	114, // 83: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	98,  // 84: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	101, // 85: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
+	43,  // 86: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
+	39,  // 87: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
+	42,  // 88: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
+	173, // 89: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
+	176, // 90: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
+	182, // 91: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
+	193, // 92: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	185, // 93: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	193, // 94: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	193, // 95: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	193, // 96: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
+	16,  // 97: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 98: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
+	193, // 99: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	16,  // 100: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
+	194, // 101: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	195, // 102: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	196, // 103: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	196, // 104: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	193, // 105: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	193, // 106: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	16,  // 107: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
+	193, // 108: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	16,  // 109: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
+	194, // 110: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	16,  // 111: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
+	194, // 112: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	195, // 113: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	38,  // 114: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
+	197, // 115: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	40,  // 116: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
+	193, // 117: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	196, // 118: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	196, // 119: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	193, // 120: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	16,  // 121: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
+	193, // 122: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	16,  // 123: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
+	193, // 124: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	16,  // 125: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 126: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 127: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
+	2,   // 128: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
+	196, // 129: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	196, // 130: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	193, // 131: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	198, // 132: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	54,  // 133: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	199, // 134: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	200, // 135: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	193, // 136: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	15,  // 137: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
+	196, // 138: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	196, // 139: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	193, // 140: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	58,  // 141: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
+	60,  // 142: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	3,   // 143: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
+	193, // 144: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	63,  // 145: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	64,  // 146: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	62,  // 147: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
+	193, // 148: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	67,  // 149: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	76,  // 150: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	68,  // 151: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	69,  // 152: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	66,  // 153: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
+	191, // 154: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	193, // 155: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	201, // 156: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	193, // 157: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	4,   // 158: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	193, // 159: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	201, // 160: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	193, // 161: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	73,  // 162: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
+	202, // 163: lockstep.v1.ReadInfo.routes:type_name -> lockstep.v1.RouteTable
+	71,  // 164: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	75,  // 165: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
+	5,   // 166: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
+	203, // 167: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	72,  // 168: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	198, // 169: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	71,  // 170: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	78,  // 171: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
+	6,   // 172: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
+	198, // 173: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	72,  // 174: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	71,  // 175: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	199, // 176: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	72,  // 177: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	16,  // 178: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	204, // 179: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	205, // 180: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	71,  // 181: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	206, // 182: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	72,  // 183: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	71,  // 184: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	207, // 185: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	72,  // 186: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	71,  // 187: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
+	89,  // 188: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
+	198, // 189: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	72,  // 190: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
+	196, // 191: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	208, // 192: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	90,  // 193: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
+	209, // 194: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	199, // 195: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	89,  // 196: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
+	71,  // 197: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	203, // 198: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	206, // 199: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	95,  // 200: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	198, // 201: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	72,  // 202: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	93,  // 203: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
+	186, // 204: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	187, // 205: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	94,  // 206: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
+	199, // 207: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	96,  // 208: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
+	194, // 209: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
+	196, // 210: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
+	208, // 211: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
+	199, // 212: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
+	71,  // 213: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	103, // 214: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	104, // 215: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	105, // 216: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	72,  // 217: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	99,  // 218: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	106, // 219: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	71,  // 220: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
+	102, // 221: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
+	102, // 222: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
+	72,  // 223: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
+	7,   // 224: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
+	16,  // 225: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	98,  // 226: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	106, // 227: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	8,   // 228: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	111, // 229: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	190, // 230: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	113, // 231: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	113, // 232: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	116, // 233: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	115, // 234: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	113, // 235: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	113, // 236: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	188, // 237: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	189, // 238: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
+	190, // 239: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	190, // 240: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	193, // 241: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	125, // 242: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	123, // 243: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	122, // 244: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	121, // 245: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	124, // 246: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
+	191, // 247: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	53,  // 248: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	70,  // 249: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 250: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
+	18,  // 251: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 252: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 253: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	25,  // 254: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
+	25,  // 255: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	59,  // 256: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	25,  // 257: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
+	53,  // 258: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	79,  // 259: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	27,  // 260: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 261: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	27,  // 262: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 263: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	27,  // 264: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	30,  // 265: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	51,  // 266: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	56,  // 267: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	45,  // 268: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	47,  // 269: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	25,  // 270: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	25,  // 271: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	84,  // 272: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	76,  // 273: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	81,  // 274: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	101, // 275: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	86,  // 276: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	88,  // 277: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
+	92,  // 278: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	114, // 279: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	120, // 280: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	118, // 281: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
+	110, // 282: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	110, // 283: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	98,  // 284: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	25,  // 285: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	173, // 286: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
+	176, // 287: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
+	25,  // 288: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
+	25,  // 289: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
+	25,  // 290: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
+	25,  // 291: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
+	182, // 292: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
+	25,  // 293: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
+	25,  // 294: lockstep.v1.GiveRangeResponse.done:type_name -> lockstep.v1.Done
+	71,  // 295: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
+	202, // 296: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
+	174, // 297: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
+	210, // 298: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
+	210, // 299: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
+	203, // 300: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
+	211, // 301: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
+	16,  // 302: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 303: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
+	212, // 304: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
+	16,  // 305: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
+	202, // 306: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
+	16,  // 307: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 308: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
+	210, // 309: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
+	193, // 310: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
+	16,  // 311: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
+	210, // 312: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
+	211, // 313: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
+	16,  // 314: lockstep.v1.GiveRange.header:type_name -> lockstep.v1.RequestHeader
+	196, // 315: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	190, // 316: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	120, // 317: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 318: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 319: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 320: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
+	23,  // 321: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
+	24,  // 322: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	57,  // 323: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	49,  // 324: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
+	52,  // 325: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	77,  // 326: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	128, // 327: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	26,  // 328: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	31,  // 329: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	32,  // 330: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	29,  // 331: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	50,  // 332: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	55,  // 333: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	44,  // 334: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	46,  // 335: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	48,  // 336: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	82,  // 337: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	83,  // 338: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	74,  // 339: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	80,  // 340: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	100, // 341: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	85,  // 342: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	87,  // 343: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
+	91,  // 344: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	112, // 345: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	63,  // 346: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
+	119, // 347: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	117, // 348: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	108, // 349: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	109, // 350: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	97,  // 351: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	107, // 352: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	172, // 353: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
+	175, // 354: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
+	177, // 355: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
+	178, // 356: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
+	179, // 357: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
+	180, // 358: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
+	181, // 359: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
+	183, // 360: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
+	184, // 361: lockstep.v1.ClusterService.GiveRange:input_type -> lockstep.v1.GiveRange
+	126, // 362: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	130, // 363: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	131, // 364: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	132, // 365: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
+	133, // 366: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
+	134, // 367: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	135, // 368: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	136, // 369: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
+	137, // 370: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	138, // 371: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	129, // 372: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	139, // 373: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	140, // 374: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	141, // 375: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	142, // 376: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	143, // 377: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	144, // 378: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	145, // 379: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	146, // 380: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	147, // 381: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	148, // 382: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	149, // 383: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	150, // 384: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	151, // 385: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	152, // 386: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	153, // 387: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	154, // 388: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
+	155, // 389: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	156, // 390: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	65,  // 391: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	157, // 392: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	158, // 393: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	159, // 394: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	160, // 395: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	161, // 396: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	162, // 397: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	163, // 398: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
+	164, // 399: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
+	165, // 400: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
+	166, // 401: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
+	167, // 402: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
+	168, // 403: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
+	169, // 404: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
+	170, // 405: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
+	171, // 406: lockstep.v1.ClusterService.GiveRange:output_type -> lockstep.v1.GiveRangeResponse
+	127, // 407: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	363, // [363:408] is the sub-list for method output_type
+	318, // [318:363] is the sub-list for method input_type
+	318, // [318:318] is the sub-list for extension type_name
+	318, // [318:318] is the sub-list for extension extendee
+	0,   // [0:318] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -14736,6 +16403,15 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_AwaitLease)(nil),
 		(*ClientFrame_ChangeKeys)(nil),
 		(*ClientFrame_ShareScript)(nil),
+		(*ClientFrame_GetRoutes)(nil),
+		(*ClientFrame_GetRange)(nil),
+		(*ClientFrame_InitRoutes)(nil),
+		(*ClientFrame_SetClusters)(nil),
+		(*ClientFrame_SetRoutes)(nil),
+		(*ClientFrame_Spread)(nil),
+		(*ClientFrame_Drain)(nil),
+		(*ClientFrame_CopyValues)(nil),
+		(*ClientFrame_GiveRange)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[6].OneofWrappers = []any{
 		(*NodeFrame_Problem)(nil),
@@ -14770,6 +16446,9 @@ func file_lockstep_v1_client_proto_init() {
 		(*NodeFrame_Leased)(nil),
 		(*NodeFrame_Keys)(nil),
 		(*NodeFrame_Script)(nil),
+		(*NodeFrame_Routes)(nil),
+		(*NodeFrame_RangeState)(nil),
+		(*NodeFrame_Drained)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[24].OneofWrappers = []any{}
 	file_lockstep_v1_client_proto_msgTypes[35].OneofWrappers = []any{}
@@ -14813,7 +16492,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   159,
+			NumMessages:   181,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -350,6 +350,8 @@ const (
 	EventKind_EVENT_KIND_TTL_CHANGED EventKind = 23
 	// Path, Session, Owner, Mode, Token, Until (the new end of the hold).
 	EventKind_EVENT_KIND_EXTENDED EventKind = 27 // Only a key can get an earlier end, or none.
+	// Path ("/" or a namespace), Session, Principal.
+	EventKind_EVENT_KIND_ROUTES_SET EventKind = 28 // The cluster's table of routes has changed.
 )
 
 // Enum value maps for EventKind.
@@ -382,6 +384,7 @@ var (
 		22: "EVENT_KIND_LEFT_BEHIND",
 		23: "EVENT_KIND_TTL_CHANGED",
 		27: "EVENT_KIND_EXTENDED",
+		28: "EVENT_KIND_ROUTES_SET",
 	}
 	EventKind_value = map[string]int32{
 		"EVENT_KIND_UNSPECIFIED":        0,
@@ -411,6 +414,7 @@ var (
 		"EVENT_KIND_LEFT_BEHIND":        22,
 		"EVENT_KIND_TTL_CHANGED":        23,
 		"EVENT_KIND_EXTENDED":           27,
+		"EVENT_KIND_ROUTES_SET":         28,
 	}
 )
 
@@ -633,6 +637,16 @@ const (
 	Reason_REASON_TIMED_OUT Reason = 35
 	// The secret was used for a different request.
 	Reason_REASON_SECRET_REUSED Reason = 36
+	// Another cluster of the federation owns the path. limit names it.
+	Reason_REASON_MOVED Reason = 37
+	// The path is moving to another cluster, or limit is "unconfirmed". Retry later; a lease may keep its secret.
+	Reason_REASON_MOVING Reason = 38
+	// The locks of the request belong to different clusters or slots.
+	Reason_REASON_APART Reason = 39
+	// The path is a spread namespace, which has no lock and no value.
+	Reason_REASON_SPREAD Reason = 40
+	// This change of the routes is not possible now. The detail says why.
+	Reason_REASON_ROUTES Reason = 41
 )
 
 // Enum value maps for Reason.
@@ -674,6 +688,11 @@ var (
 		34: "REASON_LEASE_ENDED",
 		35: "REASON_TIMED_OUT",
 		36: "REASON_SECRET_REUSED",
+		37: "REASON_MOVED",
+		38: "REASON_MOVING",
+		39: "REASON_APART",
+		40: "REASON_SPREAD",
+		41: "REASON_ROUTES",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":           0,
@@ -712,6 +731,11 @@ var (
 		"REASON_LEASE_ENDED":           34,
 		"REASON_TIMED_OUT":             35,
 		"REASON_SECRET_REUSED":         36,
+		"REASON_MOVED":                 37,
+		"REASON_MOVING":                38,
+		"REASON_APART":                 39,
+		"REASON_SPREAD":                40,
+		"REASON_ROUTES":                41,
 	}
 )
 
@@ -2372,7 +2396,9 @@ type Refusal struct {
 	RetryAfterNs int64     `protobuf:"varint,5,opt,name=retry_after_ns,json=retryAfterNs,proto3" json:"retry_after_ns,omitempty"`
 	Position     *Position `protobuf:"bytes,6,opt,name=position,proto3" json:"position,omitempty"`
 	// The owner's age, with REASON_DEADLOCK and REASON_DIED. The owner keeps it until its next grant.
-	Age           uint64 `protobuf:"varint,50,opt,name=age,proto3" json:"age,omitempty"`
+	Age uint64 `protobuf:"varint,50,opt,name=age,proto3" json:"age,omitempty"`
+	// With REASON_MOVED: the nodes of the cluster that limit names.
+	Addresses     []string `protobuf:"bytes,51,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2454,6 +2480,13 @@ func (x *Refusal) GetAge() uint64 {
 		return x.Age
 	}
 	return 0
+}
+
+func (x *Refusal) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
 }
 
 // Rules apply to the locks of a namespace.
@@ -2745,6 +2778,371 @@ func (x *Problem) GetRetryAfterNs() int64 {
 	return 0
 }
 
+// Range is a set of paths that moves between clusters as a whole.
+type Range struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A namespace, or "/" for all namespaces without a route of their own.
+	Prefix string `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	// Only in a spread namespace: the first of its 256 slots, and how many follow from there. docs/protocol.md defines the slot of a path.
+	First         uint32 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
+	Slots         uint32 `protobuf:"varint,3,opt,name=slots,proto3" json:"slots,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Range) Reset() {
+	*x = Range{}
+	mi := &file_lockstep_v1_lock_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Range) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Range) ProtoMessage() {}
+
+func (x *Range) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_lock_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Range.ProtoReflect.Descriptor instead.
+func (*Range) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Range) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
+}
+
+func (x *Range) GetFirst() uint32 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Range) GetSlots() uint32 {
+	if x != nil {
+		return x.Slots
+	}
+	return 0
+}
+
+// Route names the owner of a range.
+type Route struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Range   *Range                 `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
+	Cluster string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	// Rises with every change of the owner, and exceeds all tokens and versions that earlier owners have issued for the range.
+	Number        uint64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Route) Reset() {
+	*x = Route{}
+	mi := &file_lockstep_v1_lock_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Route) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Route) ProtoMessage() {}
+
+func (x *Route) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_lock_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Route.ProtoReflect.Descriptor instead.
+func (*Route) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Route) GetRange() *Range {
+	if x != nil {
+		return x.Range
+	}
+	return nil
+}
+
+func (x *Route) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *Route) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+// FederatedCluster is what a table knows of a cluster.
+type FederatedCluster struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Rises when the cluster is restored or formed again.
+	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// Counts the changes of its state. Modulo 3, it is 0 for an active cluster, 1 for one that leaves, and 2 for a removed one.
+	Stage uint32 `protobuf:"varint,3,opt,name=stage,proto3" json:"stage,omitempty"`
+	// host:port of its nodes. revision counts their changes.
+	Addresses     []string `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	Revision      uint32   `protobuf:"varint,5,opt,name=revision,proto3" json:"revision,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FederatedCluster) Reset() {
+	*x = FederatedCluster{}
+	mi := &file_lockstep_v1_lock_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FederatedCluster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FederatedCluster) ProtoMessage() {}
+
+func (x *FederatedCluster) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_lock_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FederatedCluster.ProtoReflect.Descriptor instead.
+func (*FederatedCluster) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *FederatedCluster) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *FederatedCluster) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *FederatedCluster) GetStage() uint32 {
+	if x != nil {
+		return x.Stage
+	}
+	return 0
+}
+
+func (x *FederatedCluster) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+func (x *FederatedCluster) GetRevision() uint32 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+// RouteTable is what one cluster knows of its federation. It is the truth about the cluster's own ranges, and a hint about the others.
+type RouteTable struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Federation string                 `protobuf:"bytes,1,opt,name=federation,proto3" json:"federation,omitempty"`
+	// The cluster whose table it is.
+	Cluster string `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	// Unset while the cluster is new, wiped or restored. It then serves no path.
+	Confirmed bool `protobuf:"varint,3,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
+	// Only for operators: the cluster's last token.
+	Counter uint64 `protobuf:"varint,4,opt,name=counter,proto3" json:"counter,omitempty"`
+	// Sorted by name.
+	Clusters []*FederatedCluster `protobuf:"bytes,5,rep,name=clusters,proto3" json:"clusters,omitempty"`
+	// Sorted by prefix and slot. Namespaces in which the principal may read nothing are left out.
+	Routes        []*Route `protobuf:"bytes,6,rep,name=routes,proto3" json:"routes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RouteTable) Reset() {
+	*x = RouteTable{}
+	mi := &file_lockstep_v1_lock_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RouteTable) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RouteTable) ProtoMessage() {}
+
+func (x *RouteTable) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_lock_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RouteTable.ProtoReflect.Descriptor instead.
+func (*RouteTable) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *RouteTable) GetFederation() string {
+	if x != nil {
+		return x.Federation
+	}
+	return ""
+}
+
+func (x *RouteTable) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *RouteTable) GetConfirmed() bool {
+	if x != nil {
+		return x.Confirmed
+	}
+	return false
+}
+
+func (x *RouteTable) GetCounter() uint64 {
+	if x != nil {
+		return x.Counter
+	}
+	return 0
+}
+
+func (x *RouteTable) GetClusters() []*FederatedCluster {
+	if x != nil {
+		return x.Clusters
+	}
+	return nil
+}
+
+func (x *RouteTable) GetRoutes() []*Route {
+	if x != nil {
+		return x.Routes
+	}
+	return nil
+}
+
+// CopiedValue is a value on its way between clusters. Without data and version, it deletes the value.
+type CopiedValue struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Path    string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Data    []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	Version uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	// The principal that is charged for it.
+	Principal     string `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopiedValue) Reset() {
+	*x = CopiedValue{}
+	mi := &file_lockstep_v1_lock_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopiedValue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopiedValue) ProtoMessage() {}
+
+func (x *CopiedValue) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_lock_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopiedValue.ProtoReflect.Descriptor instead.
+func (*CopiedValue) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *CopiedValue) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *CopiedValue) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *CopiedValue) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *CopiedValue) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
 type Deadlock_Link struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -2762,7 +3160,7 @@ type Deadlock_Link struct {
 
 func (x *Deadlock_Link) Reset() {
 	*x = Deadlock_Link{}
-	mi := &file_lockstep_v1_lock_proto_msgTypes[17]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2774,7 +3172,7 @@ func (x *Deadlock_Link) String() string {
 func (*Deadlock_Link) ProtoMessage() {}
 
 func (x *Deadlock_Link) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_lock_proto_msgTypes[17]
+	mi := &file_lockstep_v1_lock_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2982,7 +3380,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\aRevoker\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xfb\x01\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x99\x02\n" +
 	"\aRefusal\x12+\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x13.lockstep.v1.ReasonR\x06reason\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12*\n" +
@@ -2990,7 +3388,8 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\tR\x05limit\x12$\n" +
 	"\x0eretry_after_ns\x18\x05 \x01(\x03R\fretryAfterNs\x121\n" +
 	"\bposition\x18\x06 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x10\n" +
-	"\x03age\x182 \x01(\x04R\x03age\"\xce\x01\n" +
+	"\x03age\x182 \x01(\x04R\x03age\x12\x1c\n" +
+	"\taddresses\x183 \x03(\tR\taddresses\"\xce\x01\n" +
 	"\x05Rules\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\thierarchy\x18\x02 \x01(\bR\thierarchy\x12+\n" +
@@ -3018,7 +3417,36 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x04code\x18\x01 \x01(\x0e2\x11.lockstep.v1.CodeR\x04code\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12+\n" +
 	"\x06leader\x18\x03 \x01(\v2\x13.lockstep.v1.MemberR\x06leader\x12$\n" +
-	"\x0eretry_after_ns\x18\x04 \x01(\x03R\fretryAfterNs*\xa7\x01\n" +
+	"\x0eretry_after_ns\x18\x04 \x01(\x03R\fretryAfterNs\"K\n" +
+	"\x05Range\x12\x16\n" +
+	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\rR\x05first\x12\x14\n" +
+	"\x05slots\x18\x03 \x01(\rR\x05slots\"c\n" +
+	"\x05Route\x12(\n" +
+	"\x05range\x18\x01 \x01(\v2\x12.lockstep.v1.RangeR\x05range\x12\x18\n" +
+	"\acluster\x18\x02 \x01(\tR\acluster\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x04R\x06number\"\x8c\x01\n" +
+	"\x10FederatedCluster\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
+	"\x05stage\x18\x03 \x01(\rR\x05stage\x12\x1c\n" +
+	"\taddresses\x18\x04 \x03(\tR\taddresses\x12\x1a\n" +
+	"\brevision\x18\x05 \x01(\rR\brevision\"\xe5\x01\n" +
+	"\n" +
+	"RouteTable\x12\x1e\n" +
+	"\n" +
+	"federation\x18\x01 \x01(\tR\n" +
+	"federation\x12\x18\n" +
+	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1c\n" +
+	"\tconfirmed\x18\x03 \x01(\bR\tconfirmed\x12\x18\n" +
+	"\acounter\x18\x04 \x01(\x04R\acounter\x129\n" +
+	"\bclusters\x18\x05 \x03(\v2\x1d.lockstep.v1.FederatedClusterR\bclusters\x12*\n" +
+	"\x06routes\x18\x06 \x03(\v2\x12.lockstep.v1.RouteR\x06routes\"m\n" +
+	"\vCopiedValue\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x1c\n" +
+	"\tprincipal\x18\x04 \x01(\tR\tprincipal*\xa7\x01\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12MODE_INTENT_SHARED\x10\x01\x12\x19\n" +
@@ -3053,7 +3481,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x12END_REASON_WOUNDED\x10\n" +
 	"\x12\x18\n" +
 	"\x14END_REASON_FORBIDDEN\x10\f\x12\x18\n" +
-	"\x14END_REASON_ABANDONED\x10\r*\xf9\x05\n" +
+	"\x14END_REASON_ABANDONED\x10\r*\x94\x06\n" +
 	"\tEventKind\x12\x1a\n" +
 	"\x16EVENT_KIND_UNSPECIFIED\x10\x00\x12\x1f\n" +
 	"\x1bEVENT_KIND_LEADERSHIP_BEGAN\x10\x01\x12\x1d\n" +
@@ -3082,7 +3510,8 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x13EVENT_KIND_REVOKING\x10\x15\x12\x1a\n" +
 	"\x16EVENT_KIND_LEFT_BEHIND\x10\x16\x12\x1a\n" +
 	"\x16EVENT_KIND_TTL_CHANGED\x10\x17\x12\x17\n" +
-	"\x13EVENT_KIND_EXTENDED\x10\x1b*\x81\x01\n" +
+	"\x13EVENT_KIND_EXTENDED\x10\x1b\x12\x19\n" +
+	"\x15EVENT_KIND_ROUTES_SET\x10\x1c*\x81\x01\n" +
 	"\x06Policy\x12\x16\n" +
 	"\x12POLICY_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vPOLICY_FIFO\x10\x01\x12\x13\n" +
@@ -3096,7 +3525,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x16DEADLOCK_SCHEME_DETECT\x10\x02\x12\x1c\n" +
 	"\x18DEADLOCK_SCHEME_WAIT_DIE\x10\x03\x12\x1e\n" +
 	"\x1aDEADLOCK_SCHEME_WOUND_WAIT\x10\x04\x12\x1b\n" +
-	"\x17DEADLOCK_SCHEME_ORDERED\x10\x05*\xeb\x06\n" +
+	"\x17DEADLOCK_SCHEME_ORDERED\x10\x05*\xc8\a\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16REASON_SESSION_UNKNOWN\x10\x01\x12\x1a\n" +
@@ -3134,7 +3563,12 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x14REASON_LEASE_UNKNOWN\x10!\x12\x16\n" +
 	"\x12REASON_LEASE_ENDED\x10\"\x12\x14\n" +
 	"\x10REASON_TIMED_OUT\x10#\x12\x18\n" +
-	"\x14REASON_SECRET_REUSED\x10$*g\n" +
+	"\x14REASON_SECRET_REUSED\x10$\x12\x10\n" +
+	"\fREASON_MOVED\x10%\x12\x11\n" +
+	"\rREASON_MOVING\x10&\x12\x10\n" +
+	"\fREASON_APART\x10'\x12\x11\n" +
+	"\rREASON_SPREAD\x10(\x12\x11\n" +
+	"\rREASON_ROUTES\x10)*g\n" +
 	"\tKeyAction\x12\x1a\n" +
 	"\x16KEY_ACTION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eKEY_ACTION_PUT\x10\x01\x12\x13\n" +
@@ -3171,36 +3605,41 @@ func file_lockstep_v1_lock_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_lockstep_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_lockstep_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_lockstep_v1_lock_proto_goTypes = []any{
-	(Mode)(0),             // 0: lockstep.v1.Mode
-	(LockState)(0),        // 1: lockstep.v1.LockState
-	(SessionStateKind)(0), // 2: lockstep.v1.SessionStateKind
-	(EndReason)(0),        // 3: lockstep.v1.EndReason
-	(EventKind)(0),        // 4: lockstep.v1.EventKind
-	(Policy)(0),           // 5: lockstep.v1.Policy
-	(DeadlockScheme)(0),   // 6: lockstep.v1.DeadlockScheme
-	(Reason)(0),           // 7: lockstep.v1.Reason
-	(KeyAction)(0),        // 8: lockstep.v1.KeyAction
-	(Code)(0),             // 9: lockstep.v1.Code
-	(*Position)(nil),      // 10: lockstep.v1.Position
-	(*Grant)(nil),         // 11: lockstep.v1.Grant
-	(*LockRequest)(nil),   // 12: lockstep.v1.LockRequest
-	(*Waiter)(nil),        // 13: lockstep.v1.Waiter
-	(*LockDelay)(nil),     // 14: lockstep.v1.LockDelay
-	(*Lock)(nil),          // 15: lockstep.v1.Lock
-	(*Attempts)(nil),      // 16: lockstep.v1.Attempts
-	(*Value)(nil),         // 17: lockstep.v1.Value
-	(*SessionInfo)(nil),   // 18: lockstep.v1.SessionInfo
-	(*WaitOutcome)(nil),   // 19: lockstep.v1.WaitOutcome
-	(*Event)(nil),         // 20: lockstep.v1.Event
-	(*Revoker)(nil),       // 21: lockstep.v1.Revoker
-	(*Refusal)(nil),       // 22: lockstep.v1.Refusal
-	(*Rules)(nil),         // 23: lockstep.v1.Rules
-	(*Deadlock)(nil),      // 24: lockstep.v1.Deadlock
-	(*Member)(nil),        // 25: lockstep.v1.Member
-	(*Problem)(nil),       // 26: lockstep.v1.Problem
-	(*Deadlock_Link)(nil), // 27: lockstep.v1.Deadlock.Link
+	(Mode)(0),                // 0: lockstep.v1.Mode
+	(LockState)(0),           // 1: lockstep.v1.LockState
+	(SessionStateKind)(0),    // 2: lockstep.v1.SessionStateKind
+	(EndReason)(0),           // 3: lockstep.v1.EndReason
+	(EventKind)(0),           // 4: lockstep.v1.EventKind
+	(Policy)(0),              // 5: lockstep.v1.Policy
+	(DeadlockScheme)(0),      // 6: lockstep.v1.DeadlockScheme
+	(Reason)(0),              // 7: lockstep.v1.Reason
+	(KeyAction)(0),           // 8: lockstep.v1.KeyAction
+	(Code)(0),                // 9: lockstep.v1.Code
+	(*Position)(nil),         // 10: lockstep.v1.Position
+	(*Grant)(nil),            // 11: lockstep.v1.Grant
+	(*LockRequest)(nil),      // 12: lockstep.v1.LockRequest
+	(*Waiter)(nil),           // 13: lockstep.v1.Waiter
+	(*LockDelay)(nil),        // 14: lockstep.v1.LockDelay
+	(*Lock)(nil),             // 15: lockstep.v1.Lock
+	(*Attempts)(nil),         // 16: lockstep.v1.Attempts
+	(*Value)(nil),            // 17: lockstep.v1.Value
+	(*SessionInfo)(nil),      // 18: lockstep.v1.SessionInfo
+	(*WaitOutcome)(nil),      // 19: lockstep.v1.WaitOutcome
+	(*Event)(nil),            // 20: lockstep.v1.Event
+	(*Revoker)(nil),          // 21: lockstep.v1.Revoker
+	(*Refusal)(nil),          // 22: lockstep.v1.Refusal
+	(*Rules)(nil),            // 23: lockstep.v1.Rules
+	(*Deadlock)(nil),         // 24: lockstep.v1.Deadlock
+	(*Member)(nil),           // 25: lockstep.v1.Member
+	(*Problem)(nil),          // 26: lockstep.v1.Problem
+	(*Range)(nil),            // 27: lockstep.v1.Range
+	(*Route)(nil),            // 28: lockstep.v1.Route
+	(*FederatedCluster)(nil), // 29: lockstep.v1.FederatedCluster
+	(*RouteTable)(nil),       // 30: lockstep.v1.RouteTable
+	(*CopiedValue)(nil),      // 31: lockstep.v1.CopiedValue
+	(*Deadlock_Link)(nil),    // 32: lockstep.v1.Deadlock.Link
 }
 var file_lockstep_v1_lock_proto_depIdxs = []int32{
 	0,  // 0: lockstep.v1.Grant.mode:type_name -> lockstep.v1.Mode
@@ -3232,15 +3671,18 @@ var file_lockstep_v1_lock_proto_depIdxs = []int32{
 	5,  // 26: lockstep.v1.Rules.policy:type_name -> lockstep.v1.Policy
 	6,  // 27: lockstep.v1.Rules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
 	10, // 28: lockstep.v1.Deadlock.position:type_name -> lockstep.v1.Position
-	27, // 29: lockstep.v1.Deadlock.links:type_name -> lockstep.v1.Deadlock.Link
+	32, // 29: lockstep.v1.Deadlock.links:type_name -> lockstep.v1.Deadlock.Link
 	9,  // 30: lockstep.v1.Problem.code:type_name -> lockstep.v1.Code
 	25, // 31: lockstep.v1.Problem.leader:type_name -> lockstep.v1.Member
-	0,  // 32: lockstep.v1.Deadlock.Link.mode:type_name -> lockstep.v1.Mode
-	33, // [33:33] is the sub-list for method output_type
-	33, // [33:33] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	27, // 32: lockstep.v1.Route.range:type_name -> lockstep.v1.Range
+	29, // 33: lockstep.v1.RouteTable.clusters:type_name -> lockstep.v1.FederatedCluster
+	28, // 34: lockstep.v1.RouteTable.routes:type_name -> lockstep.v1.Route
+	0,  // 35: lockstep.v1.Deadlock.Link.mode:type_name -> lockstep.v1.Mode
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_lock_proto_init() }
@@ -3254,7 +3696,7 @@ func file_lockstep_v1_lock_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_lock_proto_rawDesc), len(file_lockstep_v1_lock_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   18,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

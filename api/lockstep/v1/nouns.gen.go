@@ -790,6 +790,24 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "change_keys"
 	case *ClientFrame_ShareScript:
 		return "share_script"
+	case *ClientFrame_GetRoutes:
+		return "get_routes"
+	case *ClientFrame_GetRange:
+		return "get_range"
+	case *ClientFrame_InitRoutes:
+		return "init_routes"
+	case *ClientFrame_SetClusters:
+		return "set_clusters"
+	case *ClientFrame_SetRoutes:
+		return "set_routes"
+	case *ClientFrame_Spread:
+		return "spread"
+	case *ClientFrame_Drain:
+		return "drain"
+	case *ClientFrame_CopyValues:
+		return "copy_values"
+	case *ClientFrame_GiveRange:
+		return "give_range"
 	}
 	return ""
 }

@@ -41,6 +41,8 @@ type Config struct {
 	Lengthening int
 	// FirstToken is the first token of a new cluster. 0 takes it from the time of day, as a restore does.
 	FirstToken engine.Token
+	// Federation is "" unless the cluster, whose name is Cluster, must serve no path without a confirmed table of routes.
+	Federation, Cluster string
 }
 
 // Observer measures leaderships. Its methods must return quickly and must not call the leadership.
@@ -141,8 +143,11 @@ func (o *Tracker) poll(raft Raft) {
 		return
 	}
 	o.asked.Store(term)
-	command := &engine.BecomeLeader{Node: o.node, Term: term, Token: o.firstToken() - 1}
-	proposal := raft.Propose(replica.AppendEntry(nil, 0 /* no stamp */, engine.Batch{Commands: []engine.Command{command}}))
+	commands := []engine.Command{&engine.BecomeLeader{Node: o.node, Term: term, Token: o.firstToken() - 1}}
+	if o.cfg.Federation != "" {
+		commands = append(commands, &engine.RequireRoutes{Federation: o.cfg.Federation, Cluster: o.cfg.Cluster})
+	}
+	proposal := raft.Propose(replica.AppendEntry(nil, 0 /* no stamp */, engine.Batch{Commands: commands}))
 	go o.await(proposal, term)
 }
 

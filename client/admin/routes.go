@@ -1,0 +1,164 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
+	"lockstep/engine/routes"
+)
+
+// These are the single steps of package federation, which knows their order. Each goes to the client's own cluster. Besides the
+// errors of SetRules, they return [client.ErrInvalid] with [client.ReasonRoutes].
+
+//lockstep:copy tableOf(*lockstepv1.RouteTable) *routes.Table
+//lockstep:copy wireTable(*routes.Table) *lockstepv1.RouteTable
+//lockstep:copy wireRange(*routes.Range) *lockstepv1.Range
+//lockstep:copy drainOf(*lockstepv1.Draining) Drain
+//lockstep:copy rangeState(*lockstepv1.RangeState) RangeState Locks=-
+//lockstep:copy wireCopiedValue(*CopiedValue) *lockstepv1.CopiedValue
+
+// Drain describes a range that takes no new requests, because it is about to move. Number is 0 if there is no such range.
+type Drain struct {
+	Range  routes.Range `json:"range"`
+	To     string       `json:"to"`
+	Number uint64       `json:"number,string"`
+}
+
+// CopiedValue is a value on its way between clusters. With only a Path, it deletes the value.
+type CopiedValue struct {
+	Path    string
+	Data    string
+	Version uint64
+	// Principal is charged for it.
+	Principal string
+}
+
+// RangeState says what a cluster has in a range, whether or not it serves that range.
+type RangeState struct {
+	// Served is set if the cluster serves some of the range, or is unconfirmed and does not know.
+	Served bool `json:"-"`
+	// Drain is the number of the cluster's drain, or 0.
+	Drain uint64 `json:"-"`
+	// Busy counts the locks with a grant, a waiter or a lock delay. Locks has the first 16, with their first 16 holders.
+	Busy  uint64            `json:"busy"`
+	Locks []client.LockInfo `json:"locks,omitempty"`
+	// Digest is the fingerprint of the Values, which have ValueBytes of data.
+	Values     uint64 `json:"values"`
+	ValueBytes uint64 `json:"value_bytes"`
+	Digest     uint64 `json:"-"`
+	// FreeLocks and FreeValueBytes are what the whole cluster still has room for.
+	FreeLocks      uint64 `json:"-"`
+	FreeValueBytes uint64 `json:"-"`
+	// Page fits into one CopyValues, and More says that values follow it.
+	Page []CopiedValue `json:"-"`
+	More bool          `json:"-"`
+}
+
+// Routes returns the cluster's table, or nil if it belongs to no federation. Operators also get its drain.
+func (a *Client) Routes(ctx context.Context, opts ...client.ReadOption) (*routes.Table, Drain, error) {
+	const op = "get routes"
+	f, err := a.backend.Read(ctx, op, "", opts, func(c *lockstepv1.Consistency, _ uint32) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRoutes{GetRoutes: &lockstepv1.GetRoutes{Consistency: c}}}
+	})
+	m, err := expect(op, f.GetRoutes(), err)
+	if m.GetTable() == nil {
+		return nil, Drain{}, err
+	}
+	table := tableOf(m.GetTable())
+	if err := table.Validate(); err != nil {
+		return nil, Drain{}, &client.Error{Op: op, Err: client.ErrInvalid, Reason: client.ReasonVersion, Cause: err}
+	}
+	return table, drainOf(m.GetDraining()), nil
+}
+
+// Range examines all locks of a range. It leaves Page empty.
+func (a *Client) Range(ctx context.Context, r routes.Range) (RangeState, error) {
+	return a.getRange(ctx, &lockstepv1.GetRange{Range: wireRange(&r)})
+}
+
+// RangeValues returns the values of a range after a path. It sets only Served, Drain, Page and More.
+func (a *Client) RangeValues(ctx context.Context, r routes.Range, after string) (RangeState, error) {
+	return a.getRange(ctx, &lockstepv1.GetRange{Range: wireRange(&r), List: true, After: after})
+}
+
+func (a *Client) getRange(ctx context.Context, request *lockstepv1.GetRange) (RangeState, error) {
+	const op = "get range"
+	f, err := a.backend.Send(ctx, op, false /* changes */, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRange{GetRange: request}})
+	m, err := expect(op, f.GetRangeState(), err)
+	state := rangeState(m)
+	for _, l := range m.GetLocks() {
+		state.Locks = append(state.Locks, a.backend.LockInfo(l))
+	}
+	return state, err
+}
+
+// InitRoutes makes the cluster the first one of a federation, and the owner of all paths.
+func (a *Client) InitRoutes(ctx context.Context, federation string) error {
+	return a.changeRoutes(ctx, "init routes", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+		m := &lockstepv1.InitRoutes{Header: h, Federation: federation}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_InitRoutes{InitRoutes: m}}
+	})
+}
+
+// SetClusters merges news of clusters into the table.
+func (a *Client) SetClusters(ctx context.Context, federation string, clusters routes.Clusters) error {
+	return a.changeRoutes(ctx, "set clusters", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+		m := &lockstepv1.SetClusters{Header: h, Federation: federation, Clusters: wireTable(&routes.Table{Clusters: clusters}).GetClusters()}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetClusters{SetClusters: m}}
+	})
+}
+
+// SetRoutes merges routes into the table. With confirm, the table must be the merge of those of all clusters: otherwise two clusters
+// may serve one path.
+func (a *Client) SetRoutes(ctx context.Context, table *routes.Table, confirm bool) error {
+	return a.changeRoutes(ctx, "set routes", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+		m := &lockstepv1.SetRoutes{Header: h, Table: wireTable(table), Confirm: confirm}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRoutes{SetRoutes: m}}
+	})
+}
+
+// Spread divides a namespace of the cluster into slots.
+func (a *Client) Spread(ctx context.Context, namespace string) error {
+	return a.changeRoutes(ctx, "spread", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Spread{Spread: &lockstepv1.Spread{Header: h, Path: namespace}}}
+	})
+}
+
+// Drain lets a drain last for length from now, at most a minute, and returns its number. It begins one if d.Number is 0.
+func (a *Client) Drain(ctx context.Context, d Drain, length time.Duration) (uint64, error) {
+	const op = "drain"
+	f, err := a.backend.Write(ctx, op, "", true /* withdraw */, func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+		m := &lockstepv1.Drain{Header: h, Range: wireRange(&d.Range), To: d.To, Number: d.Number, ForNs: int64(length)}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Drain{Drain: m}}
+	})
+	m, err := expect(op, f.GetDrained(), err)
+	return m.GetNumber(), err
+}
+
+// CopyValues writes up to 256 values, sorted by path, in a range that the cluster does not serve. The cluster refuses a lower
+// number than it has seen for a path.
+func (a *Client) CopyValues(ctx context.Context, r routes.Range, number uint64, values []CopiedValue) error {
+	return a.changeRoutes(ctx, "copy values", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+		m := &lockstepv1.CopyValues{Header: h, Range: wireRange(&r), Number: number}
+		for i := range values {
+			m.Values = append(m.Values, wireCopiedValue(&values[i]))
+		}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_CopyValues{CopyValues: m}}
+	})
+}
+
+// GiveRange routes the range of a drain to its target, if the range is idle and its values have this digest.
+func (a *Client) GiveRange(ctx context.Context, d Drain, digest uint64) error {
+	return a.changeRoutes(ctx, "give range", func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+		m := &lockstepv1.GiveRange{Header: h, Number: d.Number, Digest: digest}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GiveRange{GiveRange: m}}
+	})
+}
+
+func (a *Client) changeRoutes(ctx context.Context, op string, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame) error {
+	f, err := a.backend.Write(ctx, op, "", true /* withdraw */, build)
+	_, err = expect(op, f.GetDone(), err)
+	return err
+}

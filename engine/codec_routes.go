@@ -1,0 +1,66 @@
+package engine
+
+import "lockstep/engine/routes"
+
+// Lengths of the shortest encodings.
+const (
+	minRouteBytes       = 5
+	minClusterBytes     = 5
+	minCopiedValueBytes = 4
+	minCopyMarkBytes    = 4
+)
+
+func (x codec) pathRange(r *routes.Range) codec {
+	return x.string(&r.Prefix).uint32(&r.First).uint32(&r.Slots)
+}
+
+func (x codec) clusters(all *routes.Clusters) codec {
+	x = elements(x, (*[]routes.Cluster)(all), minClusterBytes)
+	for i := range *all {
+		c := &(*all)[i]
+		x = elements(x.string(&c.Name).uint(&c.Epoch).uint32(&c.Stage).uint32(&c.Revision), &c.Addresses, 1)
+		for k := range c.Addresses {
+			x = x.string(&c.Addresses[k])
+		}
+	}
+	return x
+}
+
+func (x codec) table(t *routes.Table) codec {
+	x = x.string(&t.Federation).string(&t.Cluster).bool(&t.Confirmed).uint(&t.Counter).clusters(&t.Clusters)
+	x = elements(x, (*[]routes.Route)(&t.Routes), minRouteBytes)
+	for i := range t.Routes {
+		r := &t.Routes[i]
+		x = x.pathRange(&r.Range).string(&r.Cluster).uint(&r.Number)
+	}
+	return x
+}
+
+func (x codec) copiedValue(v *CopiedValue) codec {
+	return x.string(&v.Path).string(&v.Data).version(&v.Version).string(&v.Principal)
+}
+
+func (x codec) copiedValues(values *[]CopiedValue) codec {
+	x = elements(x, values, minCopiedValueBytes)
+	for i := range *values {
+		x = x.copiedValue(&(*values)[i])
+	}
+	return x
+}
+
+// federation ends the header of a snapshot. A cluster without a table has no bytes for it.
+func (x codec) federation(st *state) codec {
+	if !x.writes() && len(x.data) > 0 {
+		st.federation = &federation{table: new(routes.Table)}
+	}
+	f := st.federation
+	if f == nil {
+		return x
+	}
+	x = x.table(f.table).pathRange(&f.drain.Range).string(&f.drain.To).token(&f.drain.Number).logTime(&f.drain.Until)
+	x = elements(x, &f.copies, minCopyMarkBytes)
+	for i := range f.copies {
+		x = x.pathRange(&f.copies[i].Range).token(&f.copies[i].number)
+	}
+	return x
+}

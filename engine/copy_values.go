@@ -1,0 +1,210 @@
+package engine
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+
+	"lockstep/engine/fingerprint"
+	"lockstep/engine/rights"
+	"lockstep/engine/routes"
+)
+
+const (
+	// MaxCopiedValues bounds the values of one CopyValues.
+	MaxCopiedValues = 256
+	// maxCopies bounds the ranges with a CopyValues since their last move.
+	maxCopies = 4096
+	// busyListed bounds RangeSummary.Locks, and the holders of each.
+	busyListed = 16
+)
+
+// CopyValues writes values in a range that the cluster does not serve: before the range arrives, and to delete them after it has
+// left. Clients see none of them, so it causes no events. It writes all or nothing.
+//
+//lockstep:command 35
+type CopyValues struct {
+	Request
+	Range routes.Range
+	// Number is that of the source's drain. To delete values, it is the counter of the range's owner at a time without a drain.
+	// The cluster refuses a lower number than it has seen for a path, so the pages of a stalled mover change nothing.
+	Number Token
+	// Values is sorted by path. It may be empty.
+	Values []CopiedValue
+}
+
+// CopiedValue is a value on its way between clusters. Without Data, it deletes the value at Path.
+type CopiedValue struct {
+	Path    string
+	Data    string
+	Version Version
+	// Principal is charged for it.
+	Principal string
+}
+
+type copyMark struct {
+	routes.Range
+	number Token
+}
+
+func (*CopyValues) lock() (string, rights.Verbs) { return everything, rights.Admin }
+
+func (c *CopyValues) check() string {
+	if len(c.Values) > MaxCopiedValues || EpochOf(c.Number) >= MaxEpoch {
+		return fmt.Sprintf("a copy may have %d values, and a number of 53 bits", MaxCopiedValues)
+	}
+	for i, v := range c.Values {
+		if wrong := firstOf(checkPath(v.Path), checkPrincipal(v.Principal)); wrong != "" {
+			return wrong
+		}
+		switch {
+		case i > 0 && v.Path <= c.Values[i-1].Path:
+			return "the paths of the values must be in ascending order"
+		case len(v.Data) > MaxValueBytes || (v.Data == "") != (v.Version == 0) || Token(v.Version) >= FirstToken(MaxEpoch):
+			return fmt.Sprintf("a value has 1 to %d bytes and a version of 53 bits, or neither", MaxValueBytes)
+		}
+	}
+	return firstOf(c.checkHeader(), textOf(c.Range.Validate()))
+}
+
+func (c *CopyValues) weight() int {
+	weight := 1
+	for _, v := range c.Values {
+		weight += 1 + (len(v.Path)+len(v.Data))/bytesPerWeight
+	}
+	return weight
+}
+
+func (e *Engine) copyValues(_ *session, c *CopyValues) Result {
+	if refusal := e.checkCopy(c); refusal != nil {
+		return refusal
+	}
+	next := *e.federation
+	next.copies = slices.DeleteFunc(slices.Clone(next.copies), func(m copyMark) bool { return m.Range == c.Range })
+	next.copies = append(next.copies, unreached([]copyMark{{c.Range, c.Number}}, next.table.Routes)...)
+	if len(next.copies) > maxCopies {
+		return e.refuseRoutes("the cluster remembers copies in %d ranges of others: move some of these ranges first", maxCopies)
+	}
+	e.federation = &next
+	for _, v := range c.Values {
+		l := e.lockAt(v.Path)
+		if v.Data == "" {
+			e.putValue(l, nil, nil)
+			e.collect(l)
+			continue
+		}
+		e.lastToken = max(e.lastToken, Token(v.Version))
+		e.putValue(l, &Value{Data: v.Data, Version: v.Version}, e.userOf(v.Principal))
+	}
+	return &Done{Position: e.position()}
+}
+
+func (e *Engine) checkCopy(c *CopyValues) Result {
+	if refusal := e.checkConfirmed(); refusal != nil {
+		return refusal
+	}
+	table := e.Routes()
+	later := slices.DeleteFunc(slices.Clone(e.federation.copies), func(m copyMark) bool { return m.number <= c.Number })
+	outdated := slices.ContainsFunc(later, func(m copyMark) bool { return m.Range == c.Range }) ||
+		slices.ContainsFunc(table.Routes.In(c.Range), func(r routes.Route) bool { return table.Owns(r) || Token(r.Number) > c.Number })
+	var records, bytes int
+	for _, v := range c.Values {
+		outdated = outdated || !table.Routes.Contains(c.Range, v.Path) ||
+			slices.ContainsFunc(later, func(m copyMark) bool { return table.Routes.Contains(m.Range, v.Path) })
+		l, found := e.findLock(v.Path)
+		if !found && v.Data != "" {
+			records++
+		}
+		bytes += len(v.Data) - int(l.valueBytes())
+	}
+	switch {
+	case outdated:
+		return e.refuseRoutes("another mover has moved %v, or has begun to: see `lockstep routes`", c.Range)
+	case e.locks.Len()+records > int(e.limits.Locks):
+		return e.exhausted(limitLocks)
+	case int(e.valueBytes)+bytes > int(e.limits.ValueBytes):
+		return e.exhausted(limitValues)
+	}
+	return nil
+}
+
+// unreached returns the marks that refuse more pages than the routes alone.
+func unreached(marks []copyMark, all routes.Routes) []copyMark {
+	return slices.DeleteFunc(slices.Clone(marks), func(m copyMark) bool {
+		return !slices.ContainsFunc(all.In(m.Range), func(r routes.Route) bool { return Token(r.Number) < m.number })
+	})
+}
+
+// RangeSummary says what a cluster has in a range, whether or not it serves that range.
+type RangeSummary struct {
+	// Busy counts the locks with a grant, a waiter or a lock delay. Locks has the first of them, with their first holders.
+	Busy  uint64
+	Locks []LockInfo
+	// Digest is the fingerprint of the Values, which have ValueBytes of data.
+	Values, ValueBytes, Digest uint64
+	// FreeLocks and FreeValueBytes are what the whole cluster still has room for.
+	FreeLocks, FreeValueBytes uint64
+}
+
+// inRange yields the records of a range after a path. The cluster must have a table.
+func (v *View) inRange(r routes.Range, after string) iter.Seq[*lock] {
+	return func(yield func(*lock) bool) {
+		for path, l := range v.below(r.Prefix, after) {
+			if path != after && v.Routes().Routes.Contains(r, path) && !yield(l) {
+				return
+			}
+		}
+	}
+}
+
+func (v *View) copyOf(l *lock) CopiedValue {
+	principal, _ := v.left.Get(Leftover{Path: l.path, Kind: LeftoverValue})
+	return CopiedValue{Path: l.path, Data: l.value.Data, Version: l.value.Version, Principal: principal}
+}
+
+// ValuesIn yields the values of a range after a path, by path. The cluster must have a table.
+func (v *View) ValuesIn(r routes.Range, after string) iter.Seq[CopiedValue] {
+	return func(yield func(CopiedValue) bool) {
+		for l := range v.inRange(r, after) {
+			if l.value != nil && !yield(v.copyOf(l)) {
+				return
+			}
+		}
+	}
+}
+
+// Summarize examines all locks of a range. The cluster must have a table.
+func (v *View) Summarize(r routes.Range) RangeSummary {
+	s := RangeSummary{FreeLocks: uint64(int(v.limits.Locks) - v.locks.Len()), FreeValueBytes: uint64(v.limits.ValueBytes) - v.valueBytes}
+	var encoded []byte
+	for l := range v.inRange(r, "") {
+		if l.requests() > 0 {
+			s.addBusy(l)
+		}
+		if l.value != nil {
+			value := v.copyOf(l)
+			encoded = writer(encoded[:0]).copiedValue(&value).data
+			s.Values++
+			s.ValueBytes += l.valueBytes()
+			s.Digest = fingerprint.Of(s.Digest, encoded)
+		}
+	}
+	return s
+}
+
+func (s *RangeSummary) addBusy(l *lock) {
+	s.Busy++
+	if len(s.Locks) == busyListed {
+		return
+	}
+	info := l.besideHolders()
+	info.Value = nil
+	info.LockDelays = info.LockDelays[:min(len(info.LockDelays), busyListed)]
+	for g := range l.holders.all() {
+		if len(info.Holders) == busyListed {
+			break
+		}
+		info.Holders = append(info.Holders, l.holder(g))
+	}
+	s.Locks = append(s.Locks, info)
+}

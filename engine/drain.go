@@ -1,0 +1,165 @@
+package engine
+
+import (
+	"slices"
+	"time"
+
+	"lockstep/engine/logtime"
+	"lockstep/engine/rights"
+	"lockstep/engine/routes"
+)
+
+// MaxDrain bounds how long a drain lasts unless its mover repeats it.
+const MaxDrain = time.Minute
+
+// Drain begins, prolongs or ends the drain of a range. Meanwhile, new requests and writes without a token are refused with
+// ReasonMoving. Holders go on, and queues are served. So a range that is idle under a drain stays idle, and keeps its values.
+//
+// A cluster has one drain at a time. Movers with the same range and target share it.
+//
+//lockstep:command 33
+type Drain struct {
+	Request
+	Range routes.Range
+	To    string
+	// Number is 0 to begin. Otherwise the drain with this number must still last.
+	Number Token
+	// For is how long the drain lasts from now, in log time. 0 ends it.
+	For time.Duration
+}
+
+// Drained answers Drain.
+//
+//lockstep:answer 17
+type Drained struct {
+	Number   Token
+	Position Position
+}
+
+// GiveRange routes the range of the drain with Number to its target. This is the commit point of a move.
+//
+// A range may have too many locks to examine in one entry. So the leader proposes the command only after View.RefuseGive.
+//
+//lockstep:command 34
+type GiveRange struct {
+	Request
+	Number Token
+	// Digest is that of the target's values, read after the target had seen Number.
+	Digest uint64
+}
+
+// Draining describes the drain that lasts. It is zero if none does.
+type Draining struct {
+	Range  routes.Range
+	To     string
+	Number Token
+	Until  LogTime
+}
+
+const drainIsOver = "the drain has ended, because the mover was too slow, another one has ended it, or the clusters have changed: move again"
+
+func (*Drain) lock() (string, rights.Verbs)     { return everything, rights.Admin }
+func (*GiveRange) lock() (string, rights.Verbs) { return everything, rights.Admin }
+
+func (c *Drain) check() string {
+	return firstOf(
+		c.checkHeader(), textOf(c.Range.Validate()), textOf(routes.ValidateName("cluster", c.To)), checkSpan("drain", c.For, 0, MaxDrain),
+	)
+}
+
+func (c *GiveRange) check() string {
+	return firstOf(c.checkHeader(), checkSome("number of a drain", c.Number > 0))
+}
+
+// Draining returns the drain that lasts.
+func (st *state) Draining() Draining {
+	if st.federation == nil {
+		return Draining{}
+	}
+	return st.federation.drain
+}
+
+func (e *Engine) drain(_ *session, c *Drain) Result {
+	d := e.Draining()
+	if c.Number != 0 && c.Number != d.Number {
+		return e.refuseRoutes(drainIsOver)
+	}
+	if refusal := e.checkDrain(c.Range, c.To); refusal != nil {
+		return refusal
+	}
+	if d.Number == 0 {
+		e.lastToken++
+		d = Draining{Range: c.Range, To: c.To, Number: e.lastToken}
+	}
+	if d.Range != c.Range || d.To != c.To {
+		refusal := e.refuseRoutes("another mover is moving %v to %s: try again when it has finished", d.Range, d.To)
+		refusal.RetryAfter = d.Until.Sub(e.time)
+		return refusal
+	}
+	d.Until = logtime.Add(e.time, c.For)
+	e.putDrain(d)
+	e.lapseDrain()
+	return &Drained{Number: d.Number, Position: e.position()}
+}
+
+// checkDrain refuses a range that this cluster cannot give to another, and otherwise returns nil.
+func (e *Engine) checkDrain(r routes.Range, to string) Result {
+	if refusal := e.checkConfirmed(); refusal != nil {
+		return refusal
+	}
+	table := e.Routes()
+	target, known := table.Clusters.Find(to)
+	switch prefixes := table.Routes.Prefixes(); {
+	case !known || target.State() != routes.Active || to == table.Cluster:
+		return e.refuseRoutes("%s is not another active cluster of the federation: see `lockstep routes`", to)
+	case (r.Slots != 0) != table.Routes.IsSpread(r.Prefix):
+		return e.refuseRoutes("%v cannot move: a spread namespace moves in slots, and any other as a whole", r)
+	case !slices.Equal(table.Routes.In(r).Owners(), []string{table.Cluster}):
+		return e.refuseRoutes("cluster %s does not own all of %v: see `lockstep routes`", table.Cluster, r)
+	case len(prefixes) > routes.MaxNamespaces && !slices.Contains(prefixes, r.Prefix):
+		return e.refuseRoutes("at most %d namespaces can have routes: move / instead, or spread a large namespace", routes.MaxNamespaces)
+	}
+	return nil
+}
+
+func (e *Engine) putDrain(d Draining) {
+	next := *e.federation
+	next.drain = d
+	e.federation = &next
+}
+
+// lapseDrain ends a drain whose time has passed.
+func (e *Engine) lapseDrain() {
+	if f := e.federation; f != nil && f.drain.Number != 0 && f.drain.Until <= e.time {
+		e.putDrain(Draining{})
+	}
+}
+
+// RefuseGive returns why a GiveRange must not be proposed, or nil. Any view will do, because an idle range does not change under
+// its drain, and the engine refuses the command after that. It takes time in proportion to the locks of the namespace.
+func (v *View) RefuseGive(c *GiveRange) *Refused {
+	d := v.Draining()
+	switch {
+	case c.Number > v.lastToken:
+		return routeRefusal(ReasonRoutes, "the drain has not begun", 0)
+	case c.Number != d.Number:
+		return nil // the engine knows whether an earlier copy has succeeded
+	}
+	switch summary := v.Summarize(d.Range); {
+	case summary.Busy > 0:
+		return routeRefusal(ReasonRoutes, "the range is still in use: wait until it is idle", 0)
+	case summary.Digest != c.Digest:
+		return routeRefusal(ReasonRoutes, "the values of the target differ from those of the source: move again", 0)
+	}
+	return nil
+}
+
+func (e *Engine) giveRange(s *session, c *GiveRange) Result {
+	d := e.Draining()
+	if c.Number != d.Number {
+		return e.refuseRoutes(drainIsOver)
+	}
+	next := *e.Routes()
+	next.Routes = next.Routes.With(routes.Route{Range: d.Range, Cluster: d.To, Number: uint64(e.lastToken + 1)})
+	return e.putTable(s, d.Range.Prefix, next)
+}

@@ -1,0 +1,228 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"lockstep/engine/rights"
+	"lockstep/engine/routes"
+)
+
+// A cluster of a federation serves only the paths that its table routes to it. tla/Move.tla specifies how the table changes.
+
+// federation is the state of a cluster that has a table. It is immutable.
+type federation struct {
+	// table has no Counter.
+	table *routes.Table
+	drain Draining
+	// copies has the highest number of a CopyValues for each range, until the range's routes have reached that number.
+	copies []copyMark
+}
+
+const (
+	// unconfirmed is the Limit of a refusal with ReasonMoving from a cluster whose table is not confirmed.
+	unconfirmed = "unconfirmed"
+	// movingHint is the RetryAfter of refusals during a drain. An idle range moves in about this time.
+	movingHint = 50 * time.Millisecond
+)
+
+// Routes returns the cluster's table without its Counter, or nil if the cluster belongs to no federation. It returns the same
+// pointer until the table changes.
+func (st *state) Routes() *routes.Table {
+	if st.federation == nil {
+		return nil
+	}
+	return st.federation.table
+}
+
+// Routes returns the table as the principal may see it, or nil. The namespaces in which it may read nothing seem to have no route.
+func (s *FilteredView) Routes() *routes.Table {
+	if s.view.federation == nil {
+		return nil
+	}
+	table := *s.view.Routes()
+	if s.of.Operator() {
+		table.Counter = uint64(s.view.lastToken)
+		return &table
+	}
+	table.Routes = slices.DeleteFunc(slices.Clone(table.Routes), func(r routes.Route) bool {
+		return r.Prefix != routes.Root && !s.ReadsAnyBelow(r.Prefix)
+	})
+	return &table
+}
+
+// ServesAll reports whether the cluster serves all paths at and below a prefix.
+func (s *FilteredView) ServesAll(prefix string) bool { return s.view.Routes().ServesAll(prefix) }
+
+// Draining is like View.Draining, for operators only.
+func (s *FilteredView) Draining() Draining {
+	if !s.of.Operator() {
+		return Draining{}
+	}
+	return s.view.Draining()
+}
+
+// RefuseRead returns the refusal of a read of a prefix that the cluster does not serve, and otherwise nil. Every confirmed
+// cluster answers for "/" and for a spread namespace, with the part that it serves.
+func (s *FilteredView) RefuseRead(prefix string) *Refused {
+	table := s.view.Routes()
+	switch {
+	case table == nil:
+		return nil
+	case prefix != routes.Root && !table.Routes.IsSpread(prefix):
+		return s.view.refuseForeign(prefix)
+	case !table.Confirmed:
+		return routeRefusal(ReasonMoving, unconfirmed, RetryHint)
+	}
+	return nil
+}
+
+func routeRefusal(reason Reason, limit string, retryAfter time.Duration) *Refused {
+	return &Refused{Reason: reason, Detail: detail(reason, limit), Limit: limit, RetryAfter: retryAfter}
+}
+
+// refuseForeign refuses a path that the cluster does not serve, and otherwise returns nil.
+func (st *state) refuseForeign(path string) *Refused {
+	table := st.Routes()
+	if table.Serves(path) {
+		return nil
+	}
+	if owner := table.Routes.Find(path).Cluster; owner != "" && owner != table.Cluster {
+		return routeRefusal(ReasonMoved, owner, 0)
+	}
+	return routeRefusal(ReasonMoving, unconfirmed, RetryHint)
+}
+
+// use is a path that a command needs. isNew is set if the command could make the path busy or change its value while it is idle.
+type use struct {
+	path  string
+	isNew bool
+}
+
+// usesOf returns the paths of a command that must be routed here. Commands that only act on existing grants have none, because a held
+// lock never moves. s is nil for a command without a session.
+func (e *Engine) usesOf(s *session, c Command) (uses []use) {
+	switch c := c.(type) {
+	case *Acquire:
+		for _, want := range c.appendRequested(nil) {
+			uses = append(uses, use{want.Path, s == nil || !s.holdsAny(c.Owner, want.Path)})
+		}
+	case *SetValue:
+		uses = append(uses, use{c.Path, c.Token == 0})
+	case *ChangeKeys:
+		for _, k := range c.Keys {
+			uses = append(uses, use{k.Path, k.Action == KeyPut && k.Token == 0})
+		}
+	case *Revoke:
+		// A restored cluster may have grants in the ranges of others, which only a Revoke ends.
+		if l, found := e.findLock(c.Path); !found || l.holders.len() == 0 {
+			uses = append(uses, use{path: c.Path})
+		}
+	}
+	return uses
+}
+
+// checkRoutes refuses a command whose paths this cluster may not serve now, and otherwise returns nil. Callers look for the answer
+// to an earlier copy first, and check the rights.
+func (e *Engine) checkRoutes(s *session, c Command) Result {
+	if e.federation == nil {
+		return nil
+	}
+	uses := e.usesOf(s, c)
+	if len(uses) == 0 {
+		return nil
+	}
+	refusal := e.refuseUses(uses)
+	if refusal == nil {
+		return nil
+	}
+	refusal.Position = e.position()
+	return refusal
+}
+
+func (e *Engine) refuseUses(uses []use) *Refused {
+	table, drain, first := e.federation.table, e.federation.drain, uses[0].path
+	if refusal := e.refuseForeign(first); refusal != nil {
+		return refusal // only its owner knows whether it has the other paths
+	}
+	for _, u := range uses {
+		if table.Routes.IsSpread(u.path) {
+			return routeRefusal(ReasonSpread, "", 0)
+		}
+		if u.path != first && (!table.Serves(u.path) || !moveTogether(table.Routes, first, u.path)) {
+			return routeRefusal(ReasonApart, "", 0)
+		}
+	}
+	for _, u := range uses {
+		if u.isNew && drain.Number != 0 && table.Routes.Contains(drain.Range, u.path) {
+			return routeRefusal(ReasonMoving, "", movingHint)
+		}
+	}
+	return nil
+}
+
+// moveTogether reports whether no move of slots can separate two paths.
+func moveTogether(all routes.Routes, a, b string) bool {
+	if !all.IsSpread(namespaceOf(a)) && !all.IsSpread(namespaceOf(b)) {
+		return true
+	}
+	return namespaceOf(a) == namespaceOf(b) && routes.Slot(a) == routes.Slot(b)
+}
+
+// checkLeaseRoutes is checkRoutes for a new lease. Its refusal leaves no receipt, so that the caller can try again with the same secret.
+func (e *Engine) checkLeaseRoutes(principal string, request *Acquire) Result {
+	refusal := e.checkRoutes(nil, request)
+	if refusal == nil {
+		return nil
+	}
+	of := e.RightsOf(principal)
+	if slices.ContainsFunc(request.appendRequested(nil), func(want LockRequest) bool { return !of.May(rights.Acquire, want.Path) }) {
+		return nil // it is refused as forbidden, and learns nothing of the routes
+	}
+	return refusal
+}
+
+// routeFloor returns the lowest floor of a grant on a path. The records of the path may be older than its last move.
+func (st *state) routeFloor(path string) Token {
+	if st.federation == nil {
+		return 0
+	}
+	return Token(st.federation.table.Routes.Find(path).Number)
+}
+
+// unconfirm returns the state with which a new epoch begins. The saved table may claim ranges that have left since.
+func (f *federation) unconfirm(first Token) *federation {
+	if f == nil {
+		return nil
+	}
+	table := *f.table
+	table.Confirmed = false
+	table.Clusters = table.Clusters.Merge(routes.Cluster{Name: table.Cluster, Epoch: uint64(first)})
+	return &federation{table: &table}
+}
+
+// refuseRoutes refuses an operator's command for the table or for a move.
+func (e *Engine) refuseRoutes(format string, args ...any) *Refused {
+	refusal := routeRefusal(ReasonRoutes, fmt.Sprintf(format, args...), 0)
+	refusal.Position = e.position()
+	return refusal
+}
+
+// routesWellFormed: the table is valid and has no number from the future, and only a range that the cluster serves is drained.
+func routesWellFormed(e *Engine) error {
+	f := e.federation
+	if f == nil {
+		return nil
+	}
+	if err := f.table.Validate(); err != nil {
+		return err
+	}
+	if highest := max(Token(f.table.Highest()), f.drain.Number); highest > e.lastToken {
+		return violated("number %d after the last token, %d", highest, e.lastToken)
+	}
+	if f.drain != (Draining{}) && (f.drain.Range.Validate() != nil || e.checkDrain(f.drain.Range, f.drain.To) != nil) {
+		return violated("%v cannot be drained for %q", f.drain.Range, f.drain.To)
+	}
+	return nil
+}

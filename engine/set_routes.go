@@ -1,0 +1,247 @@
+package engine
+
+import (
+	"slices"
+
+	"lockstep/engine/rights"
+	"lockstep/engine/routes"
+)
+
+// RequireRoutes gives an empty, unconfirmed table to a cluster that has none. It follows BecomeLeader if the leader is configured
+// for a federation. So a cluster that has lost its table owns nothing.
+//
+//lockstep:command 28
+type RequireRoutes struct {
+	Federation string
+	Cluster    string
+}
+
+// InitRoutes makes the cluster the first one of a federation, and the owner of all paths.
+//
+//lockstep:command 29
+type InitRoutes struct {
+	Request
+	Federation string
+	Cluster    string
+}
+
+// SetClusters merges news of clusters into the table. After news other than addresses, the cluster refuses tables that were read
+// before, and its drain ends. It is SetEpochs in tla/Move.tla.
+//
+//lockstep:command 30
+type SetClusters struct {
+	Request
+	Federation string
+	Clusters   routes.Clusters
+}
+
+// SetRoutes merges the routes of other clusters into the table. The cluster begins to serve those that lead to it.
+//
+//lockstep:command 31
+type SetRoutes struct {
+	Request
+	// Table must agree with the cluster's own on the clusters.
+	Table routes.Table
+	// Confirm says that Table is the merge of the tables of all clusters. It has an effect only on an unconfirmed cluster.
+	// Without it, both tables must be confirmed.
+	Confirm bool
+}
+
+// Spread divides a namespace into slots, which stay with this cluster until they are moved.
+//
+//lockstep:command 32
+type Spread struct {
+	Request
+	Path string
+}
+
+// keysNamespace has the keys of the Redis port.
+const keysNamespace = "/redis"
+
+func (*InitRoutes) lock() (string, rights.Verbs)  { return everything, rights.Admin }
+func (*SetClusters) lock() (string, rights.Verbs) { return everything, rights.Admin }
+func (*SetRoutes) lock() (string, rights.Verbs)   { return everything, rights.Admin }
+func (*Spread) lock() (string, rights.Verbs)      { return everything, rights.Admin }
+
+func textOf(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+func checkNames(federation, cluster string) string {
+	return firstOf(textOf(routes.ValidateName("federation", federation)), textOf(routes.ValidateName("cluster", cluster)))
+}
+
+func (c *RequireRoutes) check() string { return checkNames(c.Federation, c.Cluster) }
+
+func (c *InitRoutes) check() string {
+	return firstOf(c.checkHeader(), checkNames(c.Federation, c.Cluster))
+}
+
+func (c *SetClusters) check() string {
+	return firstOf(c.checkHeader(), textOf(routes.ValidateName("federation", c.Federation)), textOf(c.Clusters.Validate()))
+}
+
+func (c *SetRoutes) check() string {
+	return firstOf(c.checkHeader(), textOf(c.Table.Validate()), checkSome("route", len(c.Table.Routes) > 0))
+}
+
+func (c *Spread) check() string {
+	if c.Path == keysNamespace {
+		return "Redis clients cannot follow slots, so " + keysNamespace + " cannot be spread: move it as a whole"
+	}
+	return firstOf(c.checkHeader(), textOf(c.slots().Validate()), checkPath(c.Path))
+}
+
+func (c *Spread) slots() routes.Range { return routes.Range{Prefix: c.Path, Slots: routes.Slots} }
+
+func (e *Engine) emptyTable(federation, cluster string) routes.Table {
+	return routes.Table{Federation: federation, Cluster: cluster, Clusters: routes.Clusters{{Name: cluster, Epoch: uint64(e.lastToken + 1)}}}
+}
+
+func (e *Engine) requireRoutes(c *RequireRoutes) Result {
+	if e.federation != nil {
+		return &Done{Position: e.position()}
+	}
+	return e.putTable(nil, everything, e.emptyTable(c.Federation, c.Cluster))
+}
+
+func (e *Engine) initRoutes(s *session, c *InitRoutes) Result {
+	table := e.emptyTable(c.Federation, c.Cluster)
+	if e.federation != nil {
+		table = *e.Routes()
+	}
+	if table.Federation != c.Federation || len(table.Routes) > 0 || len(table.Clusters) > 1 {
+		return e.refuseRoutes("cluster %s already belongs to federation %s: see `lockstep routes`", table.Cluster, table.Federation)
+	}
+	table.Confirmed = true
+	table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: table.Cluster}}
+	return e.putTable(s, everything, table)
+}
+
+func (e *Engine) setClusters(s *session, c *SetClusters) Result {
+	if refusal := e.checkFederation(c.Federation); refusal != nil {
+		return refusal
+	}
+	old, next := e.Routes(), *e.Routes()
+	next.Clusters = old.Clusters.Merge(c.Clusters...)
+	switch self := next.Self(); {
+	case self.Epoch != old.Self().Epoch:
+		return e.refuseRoutes("another cluster named %s has begun later than this one, with token %d: if that one still runs, stop this one; "+
+			"otherwise a clock was wrong, so restore this one again with --above-token", self.Name, self.Epoch)
+	case self.State() == routes.Removed && slices.ContainsFunc(old.Routes, old.Owns):
+		return e.refuseRoutes("cluster %s still owns ranges: move them before you remove it", self.Name)
+	}
+	return e.putTable(s, everything, next)
+}
+
+func (e *Engine) setRoutes(s *session, c *SetRoutes) Result {
+	if refusal := e.checkFederation(c.Table.Federation); refusal != nil {
+		return refusal
+	}
+	old, next := e.Routes(), *e.Routes()
+	switch {
+	case !old.Clusters.Agree(c.Table.Clusters):
+		return e.refuseRoutes("a cluster was added, removed or restored meanwhile: run `lockstep routes sync`")
+	case c.Confirm && old.Confirmed:
+		return &Done{Position: e.position()} // the merge may include a move that a restore has undone
+	case !c.Confirm && (!old.Confirmed || !c.Table.Confirmed):
+		return e.refuseRoutes("%s", detail(ReasonMoving, unconfirmed))
+	}
+	// The number of the source does not suffice: a second restore may bring back a move that the first had undone.
+	number := max(uint64(e.lastToken), c.Table.Highest()) + 1
+	var rival *routes.Route
+	next.Confirmed = true
+	next.Counter = c.Table.Highest() // also for the cluster that will learn of its new range from this one
+	next.Routes = old.Routes.MergeFunc(c.Table.Routes, func(before, newest routes.Route) routes.Route {
+		switch {
+		case old.Owns(before) && newest != before:
+			rival = &newest
+		case !old.Owns(before) && next.Owns(newest):
+			newest.Number = number
+		}
+		return newest
+	})
+	if rival != nil {
+		return e.refuseRoutes("cluster %s serves paths of %v, but another table has a later route for them, to %s: "+
+			"was a cluster confirmed without the others? Stop its clients, and restore it", old.Cluster, rival.Range, rival.Cluster)
+	}
+	return e.putTable(s, everything, next)
+}
+
+func (e *Engine) spread(s *session, c *Spread) Result {
+	if refusal := e.checkConfirmed(); refusal != nil {
+		return refusal
+	}
+	next := *e.Routes()
+	if next.Routes.IsSpread(c.Path) {
+		return &Done{Position: e.position()}
+	}
+	if refusal := e.refuseUses([]use{{path: c.Path, isNew: true}}); refusal != nil {
+		refusal.Position = e.position()
+		return refusal
+	}
+	if l, found := e.findLock(c.Path); found && l.used() {
+		return e.refuseRoutes("%[1]s itself is locked or has a value, and no cluster would own it: see `lockstep explain %[1]s`", c.Path)
+	}
+	route := next.Routes.Find(c.Path)
+	route.Range = c.slots()
+	next.Routes = next.Routes.With(route)
+	prefixes := next.Routes.Prefixes()
+	spread := slices.DeleteFunc(slices.Clone(prefixes), func(prefix string) bool { return !next.Routes.IsSpread(prefix) })
+	if len(prefixes)-1 > routes.MaxNamespaces || len(spread) > routes.MaxSpread {
+		return e.refuseRoutes("at most %d namespaces can have routes, and %d of them slots", routes.MaxNamespaces, routes.MaxSpread)
+	}
+	return e.putTable(s, c.Path, next)
+}
+
+func (e *Engine) checkFederation(name string) Result {
+	switch table := e.Routes(); {
+	case table == nil:
+		return e.refuseRoutes("the cluster belongs to no federation: start its nodes with the option federation: %s", name)
+	case table.Federation != name:
+		return e.refuseRoutes("cluster %s belongs to federation %s, not to %s: check the address", table.Cluster, table.Federation, name)
+	}
+	return nil
+}
+
+func (e *Engine) checkConfirmed() Result {
+	switch table := e.Routes(); {
+	case table == nil:
+		return e.refuseRoutes("the cluster belongs to no federation: begin with `lockstep routes init`")
+	case !table.Confirmed:
+		return e.refuseRoutes("%s", detail(ReasonMoving, unconfirmed))
+	}
+	return nil
+}
+
+// putTable replaces the table, and raises the token counter to its numbers. s is nil for a command of the service.
+func (e *Engine) putTable(s *session, path string, table routes.Table) Result {
+	if err := table.Validate(); err != nil {
+		return e.refuseRoutes("%v", err)
+	}
+	old, next := e.Routes(), &federation{table: &table}
+	if old != nil {
+		if old.Confirmed == table.Confirmed && old.Clusters.Equal(table.Clusters) && slices.Equal(old.Routes, table.Routes) {
+			return &Done{Position: e.position()}
+		}
+		next.copies = unreached(e.federation.copies, table.Routes)
+		if old.Clusters.Agree(table.Clusters) { // otherwise the target may have lost the values, or be leaving
+			next.drain = e.federation.drain
+		}
+	}
+	e.federation = next
+	if next.drain.Number != 0 && e.checkDrain(next.drain.Range, next.drain.To) != nil {
+		next.drain = Draining{} // its range was given away
+	}
+	e.lastToken = max(e.lastToken, Token(table.Highest()))
+	table.Counter = 0
+	ev := Event{Kind: EventRoutesSet, Path: path, Routes: &routes.Change{Before: old, After: &table}}
+	if s != nil {
+		ev.Session, ev.Client = s.id, s.client
+		ev.Name = s.client.Principal
+	}
+	return &Done{Position: e.emit(ev)}
+}

@@ -1,0 +1,102 @@
+package serve
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/engine/routes"
+	"lockstep/nodes/wire"
+)
+
+// Routes returns the table that this node has applied, or nil if its cluster belongs to no federation.
+func (s *Server) Routes() *routes.Table { return s.routes.Load() }
+
+// federation returns the name of the cluster's federation, or "".
+func (s *Server) federation() string {
+	if table := s.Routes(); table != nil {
+		return table.Federation
+	}
+	return s.id.Federation
+}
+
+// refusalFrame returns a refusal without what the caller may not read, and with the addresses of a cluster that it names.
+func (c *Caller) refusalFrame(refused *engine.Refused) *lockstepv1.NodeFrame {
+	frame := wire.Answer(c.redact(refused))
+	if table := c.server.Routes(); refused.Reason == engine.ReasonMoved && table != nil {
+		owner, _ := table.Clusters.Find(refused.Limit)
+		frame.GetRefusal().Addresses = owner.Addresses
+		frame.GetRefusal().Detail += " (" + strings.Join(owner.Addresses, ", ") + ")"
+	}
+	return frame
+}
+
+// checkReadRoutes refuses a read of locks that this cluster does not serve, and otherwise returns nil. Every cluster has all rules,
+// and its own part of the history.
+func (q *request) checkReadRoutes() *engine.Refused {
+	if q.view == nil || q.path == "" || q.frame.GetListRules() != nil {
+		return nil
+	}
+	return q.view.RefuseRead(q.path)
+}
+
+func getRoutes(q *request) {
+	out := &lockstepv1.Routes{Table: wire.RouteTable(q.view.Routes())}
+	if d := q.view.Draining(); d.Number != 0 {
+		out.Draining = wire.Draining(&d)
+	}
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Routes{Routes: out}})
+}
+
+func checkGetRange(f *lockstepv1.ClientFrame) string {
+	m := f.GetGetRange()
+	return cmp.Or(errorText(wire.FromRange(m.GetRange()).Validate()), checkCursor(m.GetAfter()))
+}
+
+func getRange(q *request) {
+	m, view := q.frame.GetGetRange(), q.server.replica.View()
+	r, table := wire.FromRange(m.GetRange()), view.Routes()
+	if table == nil {
+		q.refuse(&engine.Refused{Reason: engine.ReasonRoutes, Detail: "the cluster belongs to no federation: begin with `lockstep routes init`"})
+		return
+	}
+	var out *lockstepv1.RangeState
+	if m.GetList() {
+		out = pageOfValues(view, r, m.GetAfter())
+	} else {
+		summary := view.Summarize(r)
+		out = wire.RangeSummary(&summary)
+		for i := range summary.Locks {
+			out.Locks = append(out.Locks, wire.Lock(&summary.Locks[i], max(view.Time(), q.leadership.Now()), view.Unfiltered().IsLease))
+		}
+	}
+	out.Served = !table.Confirmed || slices.ContainsFunc(table.Routes.In(r), table.Owns)
+	out.Drain = uint64(view.Draining().Number)
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RangeState{RangeState: out}})
+}
+
+func pageOfValues(view *engine.View, r routes.Range, after string) *lockstepv1.RangeState {
+	out, page := new(lockstepv1.RangeState), newPage(engine.MaxCopiedValues)
+	for v := range view.ValuesIn(r, after) {
+		if !page.reserve(1, len(v.Path)+len(v.Data)+len(v.Principal)) {
+			out.More = true
+			break
+		}
+		out.Page = append(out.Page, wire.CopiedValue(&v))
+	}
+	return out
+}
+
+// giveRange proposes a GiveRange if its range is idle, and has the values that the target has.
+func giveRange(q *request) {
+	q.runAsync(func() {
+		defer q.recoverPanic()
+		if refused := q.server.replica.View().RefuseGive(q.command.(*engine.GiveRange)); refused != nil {
+			q.refuse(refused)
+			return
+		}
+		_ = q.propose()
+	})
+}
