@@ -18,13 +18,14 @@ import (
 // virtual.
 type Cluster struct {
 	*nodestest.Cluster
-	clients atomic.Uint64
+	// clients is the last seed of a client. The clusters of a Federation share it.
+	clients *atomic.Uint64
 }
 
 // Start starts a cluster that stops at the end of the test.
 func Start(tb testing.TB, cfg nodestest.Config) *Cluster {
 	tb.Helper()
-	return &Cluster{Cluster: nodestest.Start(tb, cfg)}
+	return &Cluster{Cluster: nodestest.Start(tb, cfg), clients: new(atomic.Uint64)}
 }
 
 // Connect starts a client on a new host and also returns the host's name. The client is closed at

@@ -47,6 +47,10 @@ const (
 type Config struct {
 	// Nodes is the number of nodes, which are called n1, n2, and so on. Zero means three.
 	Nodes int
+	// Name is the name of the cluster instead of the constant Name. It also begins the names of the nodes instead of "n".
+	Name string
+	// Beside, if not nil, is another cluster, whose network and clocks this one shares.
+	Beside *Cluster
 	// Tune, if not nil, changes the configuration of each node before each start.
 	Tune func(*nodes.Config)
 	// Latency is the one-way latency of the network.
@@ -118,8 +122,11 @@ func Start(tb testing.TB, cfg Config) *Cluster {
 		c.clocks = cfg.Clocks
 	}
 	c.net = simnet.New(c.clocks, network)
+	if cfg.Beside != nil {
+		c.net, c.clocks = cfg.Beside.net, cfg.Beside.clocks
+	}
 	for i := range cfg.Nodes {
-		name := fmt.Sprintf("n%d", i+1)
+		name := fmt.Sprintf("%s%d", cmp.Or(cfg.Name, "n"), i+1)
 		c.nodes[name] = &member{name: name, id: name, host: c.net.Host(name, simnet.AsNode(name)), store: memstore.New()}
 	}
 	tb.Cleanup(c.Stop)
@@ -129,6 +136,9 @@ func Start(tb testing.TB, cfg Config) *Cluster {
 	}
 	return c
 }
+
+// Name returns the name of the cluster.
+func (c *Cluster) Name() string { return cmp.Or(c.cfg.Name, Name) }
 
 // Net returns the network, for injecting faults.
 func (c *Cluster) Net() *simnet.Net { return c.net }
@@ -161,7 +171,7 @@ func (c *Cluster) Store(name string) *memstore.Store { return c.nodes[name].stor
 // whose name is returned too.
 func (c *Cluster) Client(principal string) (network transport.Network, host string) {
 	c.hosts++
-	host = fmt.Sprintf("client-%d", c.hosts)
+	host = fmt.Sprintf("client-%s%d", c.cfg.Name, c.hosts)
 	return c.net.Host(host, simnet.AsClient(principal)), host
 }
 
@@ -234,7 +244,7 @@ func (c *Cluster) config(name string) nodes.Config {
 	m := c.nodes[name]
 	cfg := nodes.DefaultConfig()
 	cfg.Node = m.id
-	cfg.Cluster = Name
+	cfg.Cluster = c.Name()
 	cfg.Epoch = Epoch
 	cfg.Version = "test"
 	cfg.Listen, cfg.Address = c.Address(name), c.Address(name)
@@ -250,7 +260,7 @@ func (c *Cluster) config(name string) nodes.Config {
 }
 
 func (c *Cluster) deps(m *member) nodes.Deps {
-	stores := raftwire.Stores{Log: m.store, Stable: m.store, Snapshots: m.store}
+	stores := storesOf(m.store)
 	if c.cfg.Stores != nil {
 		stores = c.cfg.Stores(m.name)
 	}

@@ -1,0 +1,72 @@
+package clienttest
+
+import (
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client/federation"
+	"lockstep/engine/routes"
+	"lockstep/nodes"
+	"lockstep/nodes/nodestest"
+)
+
+// Federation is several clusters on one network. Its name is "test".
+type Federation struct {
+	Clusters map[string]*Cluster
+	// Operator finds the federation through the first cluster.
+	Operator *federation.Operator
+	cfg      nodestest.Config
+	clients  atomic.Uint64
+}
+
+// StartFederation starts a cluster for each name. The first one owns all paths. All stop at the end of the test.
+func StartFederation(tb testing.TB, cfg nodestest.Config, names ...string) *Federation {
+	tb.Helper()
+	f := &Federation{Clusters: map[string]*Cluster{}, cfg: cfg}
+	f.cfg.Beside = f.StartCluster(tb, names[0]).Cluster
+	for _, name := range names[1:] {
+		f.StartCluster(tb, name)
+	}
+	f.Operator = f.NewOperator(tb, names[0])
+	require.NoError(tb, f.Operator.Init(tb.Context(), nodestest.Name))
+	for _, name := range names[1:] {
+		_, err := f.Operator.Add(tb.Context(), f.Clusters[name].Addresses(), federation.SyncOptions{})
+		require.NoError(tb, err)
+	}
+	return f
+}
+
+// StartCluster starts a cluster that is configured for the federation, but does not add it.
+func (f *Federation) StartCluster(tb testing.TB, name string) *Cluster {
+	tb.Helper()
+	cfg := f.cfg
+	cfg.Name = name
+	cfg.Seed += uint64(len(f.Clusters))
+	cfg.Tune = func(node *nodes.Config) {
+		node.Federation = nodestest.Name
+		node.FirstToken = 0 // from the clock
+		if f.cfg.Tune != nil {
+			f.cfg.Tune(node)
+		}
+	}
+	f.Clusters[name] = Start(tb, cfg)
+	f.Clusters[name].clients = &f.clients
+	return f.Clusters[name]
+}
+
+// NewOperator returns another Operator, which finds the federation through the cluster home.
+func (f *Federation) NewOperator(tb testing.TB, home string) *federation.Operator {
+	tb.Helper()
+	c, _ := f.Clusters[home].Connect(tb)
+	o := federation.New(c)
+	tb.Cleanup(o.Close)
+	return o
+}
+
+// Move moves a namespace or "/".
+func (f *Federation) Move(tb testing.TB, prefix, to string) {
+	tb.Helper()
+	require.NoError(tb, f.Operator.Move(tb.Context(), routes.Range{Prefix: prefix}, to, federation.MoveOptions{}))
+}

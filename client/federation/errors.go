@@ -1,0 +1,57 @@
+package federation
+
+import (
+	"fmt"
+	"strings"
+
+	"lockstep/client"
+)
+
+// ClusterError is the error of a request to one cluster.
+type ClusterError struct {
+	Cluster string
+	Err     error
+}
+
+func (e *ClusterError) Error() string {
+	return "cluster " + e.Cluster + ": " + strings.TrimPrefix(e.Err.Error(), "lockstep: ")
+}
+
+// Unwrap returns Err.
+func (e *ClusterError) Unwrap() error { return e.Err }
+
+// BusyError says that a range has not moved, because it did not become idle. Its source serves it again.
+type BusyError struct{ Step }
+
+func (e *BusyError) Error() string {
+	first := e.State.Locks[0]
+	subject, remedy := first.Path+" is", "try again later, allow a longer pause, or let the move revoke the locks"
+	if e.State.Busy > 1 {
+		subject = fmt.Sprintf("%s and %d more are", first.Path, e.State.Busy-1)
+	}
+	if path, found := needsPerson(e.State.Locks); found {
+		remedy = "the lock " + path + " does not end by itself, so release it first"
+	}
+	return fmt.Sprintf("%v stays with cluster %s, because %s in use: %s", e.Range, e.From, subject, remedy)
+}
+
+// Unwrap returns [client.ErrHeld].
+func (*BusyError) Unwrap() error { return client.ErrHeld }
+
+// lasts reports whether a grant outlives its holder for ever.
+func lasts(g client.GrantInfo) bool { return (g.Persistent || g.Lease) && g.Until == 0 }
+
+func needsPerson(locks []client.LockInfo) (path string, found bool) {
+	for _, l := range locks {
+		for _, g := range l.Holders {
+			if lasts(g) {
+				return l.Path, true
+			}
+		}
+	}
+	return "", false
+}
+
+func refuse(format string, args ...any) error {
+	return &client.Error{Err: client.ErrInvalid, Reason: client.ReasonRoutes, Detail: fmt.Sprintf(format, args...)}
+}

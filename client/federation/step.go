@@ -1,0 +1,231 @@
+package federation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+)
+
+const (
+	// drainLength is how long a drain outlives its mover, who repeats it after renewAfter.
+	drainLength = 5 * time.Second
+	renewAfter  = time.Second
+	// The pauses between two looks at a busy range grow from minPoll to maxPoll.
+	minPoll = 10 * time.Millisecond
+	maxPoll = 250 * time.Millisecond
+	// finishTimeout bounds the work that goes on after the caller has given up.
+	finishTimeout = 15 * time.Second
+)
+
+// move carries out one Step.
+type move struct {
+	Step
+	operator       *Operator
+	opts           MoveOptions
+	source, target *cluster
+	// drain has no Number until it has begun. renewed is when it was last requested.
+	drain   admin.Drain
+	renewed time.Time
+}
+
+// newMove needs the tables of both clusters.
+func (o *Operator) newMove(s Step, opts MoveOptions) *move {
+	return &move{
+		Step: s, operator: o, opts: opts, source: o.clusters[s.From], target: o.clusters[s.To], drain: admin.Drain{Range: s.Range, To: s.To},
+	}
+}
+
+func (m *move) run(ctx context.Context) error {
+	if err := m.check(ctx); err != nil {
+		return err
+	}
+	if m.hasOwnerlessLock() {
+		return &BusyError{m.Step} // a pause would be in vain
+	}
+	if _, err := m.target.breakForeignLocks(ctx, m.Range); err != nil {
+		return err
+	}
+	clock := m.operator.clock
+	began := clock.Now()
+	digest, err := m.prepare(ctx)
+	// An interruption must not leave the range drained, or without an owner.
+	ctx, cancel := clockwork.WithTimeout(context.WithoutCancel(ctx), clock, finishTimeout)
+	defer cancel()
+	if err == nil {
+		err = m.commit(ctx, digest)
+	}
+	if err != nil {
+		m.endDrain(ctx)
+		return err
+	}
+	m.Paused = clock.Since(began)
+	m.opts.report(m.Step, PhaseMoved)
+	return nil
+}
+
+func (m *move) hasOwnerlessLock() bool {
+	for _, l := range m.State.Locks {
+		for _, g := range l.Holders {
+			if g.Session == 0 && lasts(g) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// prepare drains the range and copies its values. It returns the digest of those that the target has.
+func (m *move) prepare(ctx context.Context) (digest uint64, err error) {
+	if err := m.awaitIdle(ctx); err != nil {
+		return 0, err
+	}
+	if err := m.copyValues(ctx); err != nil {
+		return 0, err
+	}
+	copied, err := m.target.admin.Range(ctx, m.Range)
+	if err != nil {
+		return 0, m.target.wrap(err)
+	}
+	if copied.Served {
+		return 0, refuse("cluster %s was restored meanwhile, or another mover was faster: see `lockstep routes`", m.To)
+	}
+	m.opts.report(m.Step, PhaseCopied)
+	return copied.Digest, context.Cause(ctx)
+}
+
+// commit gives the range away, and tells the target.
+func (m *move) commit(ctx context.Context, digest uint64) error {
+	err := m.source.wrap(m.source.admin.GiveRange(ctx, m.drain, digest))
+	if errors.Is(err, client.ReasonRoutes) {
+		return err
+	}
+	if err == nil {
+		m.drain.Number = 0
+		m.opts.report(m.Step, PhaseGiven)
+		err = m.operator.exchange(ctx, m.To, m.From)
+	}
+	if err != nil {
+		return fmt.Errorf("%w; %v may have no owner now: repeat the move, or run `lockstep routes sync`", err, m.Range)
+	}
+	return nil
+}
+
+// keepDrain begins the drain, and repeats it when that is due.
+func (m *move) keepDrain(ctx context.Context) error {
+	now := m.operator.clock.Now()
+	if m.drain.Number != 0 && now.Sub(m.renewed) < renewAfter {
+		return nil
+	}
+	number, err := m.source.admin.Drain(ctx, m.drain, drainLength)
+	if err != nil {
+		return m.source.wrap(err)
+	}
+	m.drain.Number = number
+	m.renewed = now
+	return nil
+}
+
+func (m *move) endDrain(ctx context.Context) {
+	if m.drain.Number == 0 {
+		return
+	}
+	ctx, cancel := clockwork.WithTimeout(ctx, m.operator.clock, drainLength)
+	defer cancel()
+	_, _ = m.source.admin.Drain(ctx, m.drain, 0) // otherwise it lapses
+}
+
+// checkDrain refuses an answer of the source from after the drain.
+func (m *move) checkDrain(state admin.RangeState) error {
+	if state.Drain != m.drain.Number {
+		return refuse("the drain of %v has ended, because this mover was too slow or another one was at work: move again", m.Range)
+	}
+	return nil
+}
+
+func (m *move) awaitIdle(ctx context.Context) error {
+	clock := m.operator.clock
+	began := clock.Now()
+	for poll := minPoll; ; poll = min(2*poll, maxPoll) {
+		if err := m.keepDrain(ctx); err != nil {
+			return err
+		}
+		state, err := m.source.admin.Range(ctx, m.Range)
+		if err := cmp.Or(m.source.wrap(err), m.checkDrain(state)); err != nil {
+			return err
+		}
+		m.State = state
+		m.opts.report(m.Step, PhaseDraining)
+		if state.Busy == 0 {
+			return nil
+		}
+		if clock.Since(began) >= cmp.Or(m.opts.Pause, DefaultPause) {
+			return &BusyError{m.Step}
+		}
+		if err := m.revoke(ctx); err != nil {
+			return err
+		}
+		select {
+		case <-clock.After(poll):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// revoke asks all holders in the range to release their locks, if the options say so.
+func (m *move) revoke(ctx context.Context) error {
+	if !m.opts.Revoke {
+		return nil
+	}
+	for l, err := range m.source.client.ListLocks(ctx, m.Range.Prefix).All() {
+		if err != nil {
+			return m.source.wrap(err)
+		}
+		for _, g := range l.Holders {
+			if g.Revocation != 0 || g.Persistent || lasts(g) || !m.source.table.Routes.Contains(m.Range, l.Path) {
+				continue
+			}
+			if err := m.keepDrain(ctx); err != nil {
+				return err
+			}
+			_, err := m.source.admin.Revoke(ctx, l.Path, g.Token, admin.RevokeReason("the lock is moving to cluster "+m.To))
+			if err != nil && !errors.Is(err, client.ErrLost) {
+				return m.source.wrap(err)
+			}
+		}
+	}
+	return nil
+}
+
+// copyValues gives the target the values of the idle range. All pages with the drain's number agree, also those of a mover that shares
+// the drain, so their order does not matter.
+func (m *move) copyValues(ctx context.Context) error {
+	copied := map[string]bool{}
+	// It sends an empty page, too: until the target has seen the number, it accepts the pages of earlier movers.
+	err := m.source.eachPage(ctx, m.Range, func(state admin.RangeState) error {
+		if err := m.checkDrain(state); err != nil {
+			return err
+		}
+		m.opts.report(m.Step, PhaseCopying)
+		if err := m.target.admin.CopyValues(ctx, m.Range, m.drain.Number, state.Page); err != nil {
+			return m.target.wrap(err)
+		}
+		for _, v := range state.Page {
+			copied[v.Path] = true
+		}
+		m.Copied = uint64(len(copied))
+		return m.keepDrain(ctx)
+	})
+	if err != nil {
+		return err
+	}
+	stale := func(path string) bool { return !copied[path] }
+	return m.target.deleteValues(ctx, m.Range, m.drain.Number, stale, func() error { return m.keepDrain(ctx) })
+}

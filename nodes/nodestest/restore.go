@@ -1,0 +1,45 @@
+package nodestest
+
+import (
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/group/epoch"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/raftwire/memstore"
+)
+
+// Backup returns a copy of the leader's disk, for Restore.
+func (c *Cluster) Backup() *memstore.Store { return c.Store(c.Leader()).Clone() }
+
+// Restore crashes all nodes, wipes their disks, and begins a new epoch from a backup. If that is nil, the nodes form a new, empty cluster.
+func (c *Cluster) Restore(backup *memstore.Store) {
+	c.t.Helper()
+	members := map[string]string{}
+	for _, name := range c.Names() {
+		if c.Node(name) != nil {
+			c.Crash(name)
+		}
+		c.Exchange(name, nil)
+		members[name] = c.Address(name)
+	}
+	<-c.clocks.Mono.After(2 * time.Second) // epochs are numbered by their second
+	if backup != nil {
+		first := c.Names()[0]
+		state, _, err := epoch.Read(storesOf(backup), c.config(first).Limits, logger())
+		require.NoError(c.t, err)
+		state.Saved = c.clocks.Wall()
+		cfg := epoch.Config{Cluster: c.Name(), Node: first, Members: members, Now: state.Saved, Rand: c.rand}
+		_, err = epoch.Begin(storesOf(c.Store(first)), state, cfg)
+		require.NoError(c.t, err)
+	}
+	for _, name := range c.Names() {
+		c.Restart(name)
+	}
+	c.Leader()
+}
+
+func storesOf(disk *memstore.Store) raftwire.Stores {
+	return raftwire.Stores{Log: disk, Stable: disk, Snapshots: disk}
+}
