@@ -5,6 +5,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/engine/routes"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/group/watch"
@@ -15,6 +16,8 @@ import (
 
 // Stats describes a node. Its fields are not read at one instant.
 type Stats struct {
+	// Routes is nil unless the cluster belongs to a federation.
+	Routes *routes.Table
 	// Serving is set while this node serves as leader. Term is Raft's current term.
 	Serving bool
 	// Index is the index of the last applied entry. Counts is the size of the state.
@@ -53,6 +56,7 @@ func (n *Node) Stats() Stats {
 		Requests: n.server.Requests(), Bugs: n.server.Bugs(), FailedValidations: n.server.FailedValidations(),
 		AuditLost: n.server.AuditLost(), Peers: n.peers.Stats(), Watches: n.hub.Stats(), SplitBrain: n.SplitBrain(),
 	}
+	stats.Routes = n.server.Routes()
 	stats.Clients, stats.Relayed = n.server.Connections()
 	n.replica.Read(func(e *engine.Engine) { stats.Index, stats.Counts = e.Index(), e.Counts() })
 	if t := n.tracker.Current(); t != nil {

@@ -94,6 +94,7 @@ func status(in *lockstepv1.Status) (out Status) {
 	out.Version = in.GetVersion()
 	out.Cluster = in.GetCluster()
 	out.Federation = in.GetFederation()
+	out.Unconfirmed = in.GetUnconfirmed()
 	out.ClusterID = in.GetClusterId()
 	out.Waits = in.GetWaits()
 	out.Epoch = in.GetEpoch()

@@ -83,6 +83,30 @@ func (a *Client) RevokePassword(ctx context.Context, id string) (p Password, err
 	return p, err
 }
 
+// CopyPassword gives the cluster a password of another cluster. If it has the password already, it gets only the limits. It returns the
+// same errors as LimitPassword.
+func (a *Client) CopyPassword(ctx context.Context, from *Client, id string) error {
+	const op = "copy password"
+	request := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{WithHashes: true}}}
+	// The original is read after the version of this list. So a copy cannot undo a revocation that has reached both clusters.
+	return a.changePassword(ctx, op, func(now *Access) (*lockstepv1.Password, error) {
+		f, err := from.backend.Send(ctx, op, false /* changes */, request)
+		list, err := expect(op, f.GetAcl(), err)
+		if err != nil {
+			return nil, err
+		}
+		original, err := access(list).password(op, id)
+		if err != nil {
+			return nil, err
+		}
+		if _, err := now.password(op, id); err == nil {
+			return original.change(id), nil
+		}
+		i := slices.IndexFunc(list.GetPasswords(), func(p *lockstepv1.Password) bool { return p.GetId() == id })
+		return list.GetPasswords()[i], nil
+	})
+}
+
 // changePassword sends the current access control list with one change. It starts over if somebody else was faster.
 func (a *Client) changePassword(ctx context.Context, op string, changeOf func(*Access) (*lockstepv1.Password, error)) error {
 	for {

@@ -36,10 +36,24 @@ func Findings(c *lockstepv1.Cluster, now time.Time) (all []*lockstepv1.Cluster_F
 		what, remedy := Outage(c)
 		all = append(all, &lockstepv1.Cluster_Finding{Critical: true, What: what, Remedy: remedy})
 	}
+	if Unconfirmed(c) {
+		all = append(all, &lockstepv1.Cluster_Finding{
+			Critical: true,
+			What:     "Cluster " + c.GetName() + " serves no path, because it is new, wiped or restored, and its routes are not confirmed.",
+			Remedy:   "After a restore, run `lockstep routes sync`. Otherwise run `lockstep routes add` with its address at another cluster.",
+		})
+	}
 	for _, w := range slices.Concat(failures(c, now), Health(c), Expiries(c, now)) {
 		all = append(all, w.finding())
 	}
 	return all
+}
+
+// Unconfirmed reports whether the cluster waits for an operator to confirm its routes. Followers may be behind, so the leader decides.
+func Unconfirmed(c *lockstepv1.Cluster) bool {
+	return slices.ContainsFunc(c.GetNodes(), func(n *lockstepv1.Cluster_Node) bool {
+		return nameOf(n) == c.GetLeader() && n.GetStatus().GetUnconfirmed()
+	})
 }
 
 // Leader returns the node that says that it serves with a quorum, or "".

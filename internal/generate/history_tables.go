@@ -115,7 +115,7 @@ var omitted = []string{
 	// What only get-acl returns.
 	"ACL.version", "ACL.principal", "ACL.operator", "ACL.info", "ACL.usage",
 	// Passwords say who a caller is, and decide nothing about locks.
-	"ACL.passwords", "SetACL.password",
+	"ACL.passwords", "SetACL.password", "GetACL.with_hashes",
 }
 
 // inlined lists the messages whose fields become fields of the message that contains them.

@@ -216,11 +216,18 @@ func listDeadlocks(q *request) {
 }
 
 func getACL(q *request) {
-	out := wire.ACL(q.view.ACL())
+	list, version := q.view.ACL()
+	out := wire.ACL(list, version)
 	out.Principal, out.Operator = q.Principal(), q.operator()
 	out.Info = q.view.info
 	if !out.GetOperator() { // without rules, only the node knows who is an operator
 		out.Passwords = nil
+	}
+	if q.frame.GetGetAcl().GetWithHashes() {
+		for _, p := range out.GetPasswords() {
+			hash := list.Password(p.GetId()).Hash
+			p.Hash = hash[:]
+		}
 	}
 	out.Usage = q.server.usages(out.GetPrincipal(), out.GetOperator())
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Acl{Acl: out}})

@@ -75,6 +75,7 @@ func (s *Server) Status() *lockstepv1.Status {
 		}
 		c := e.Counts()
 		st.Epoch = e.Epoch()
+		st.Unconfirmed = e.Routes() != nil && !e.Routes().Confirmed
 		st.Sessions, st.Leases, st.Locks, st.Waiters, st.Values = c.Sessions, c.Leases, c.Locks, c.Waiters, c.Values
 		st.LastToken = uint64(e.LastToken())
 		st.LogTimeNs = uint64(e.Time())

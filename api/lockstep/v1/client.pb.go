@@ -8622,8 +8622,10 @@ func (x *InTheWay) GetNested() bool {
 // GetACL asks for the access control list. The response is ACL. A principal that is not an operator gets
 // the rules and quotas that apply to itself.
 type GetACL struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Consistency   *Consistency           `protobuf:"bytes,1,opt,name=consistency,proto3" json:"consistency,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Consistency *Consistency           `protobuf:"bytes,1,opt,name=consistency,proto3" json:"consistency,omitempty"`
+	// An operator also gets the hashes of the passwords, to copy them to another cluster.
+	WithHashes    bool `protobuf:"varint,2,opt,name=with_hashes,json=withHashes,proto3" json:"with_hashes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8663,6 +8665,13 @@ func (x *GetACL) GetConsistency() *Consistency {
 		return x.Consistency
 	}
 	return nil
+}
+
+func (x *GetACL) GetWithHashes() bool {
+	if x != nil {
+		return x.WithHashes
+	}
+	return false
 }
 
 // ACL says which principals may do what. Without rules, everybody may do everything. From the first
@@ -9374,7 +9383,7 @@ type Password struct {
 	Expires int64 `protobuf:"varint,5,opt,name=expires,proto3" json:"expires,omitempty"`
 	// The networks from which the password may be used, such as "10.0.0.0/8". Empty means any network.
 	Networks []string `protobuf:"bytes,6,rep,name=networks,proto3" json:"networks,omitempty"`
-	// Only in SetACL: the SHA-256 of the text of a new password.
+	// The SHA-256 of the text. Only for a new password in SetACL, and in the answer to GetACL.with_hashes.
 	Hash []byte `protobuf:"bytes,7,opt,name=hash,proto3" json:"hash,omitempty"`
 	// Only in SetACL: removes the password.
 	Revoke        bool `protobuf:"varint,8,opt,name=revoke,proto3" json:"revoke,omitempty"`
@@ -10449,7 +10458,9 @@ type Status struct {
 	// Empty unless the node sees a split brain.
 	SplitBrain []*SplitBrain `protobuf:"bytes,120,rep,name=split_brain,json=splitBrain,proto3" json:"split_brain,omitempty"`
 	// The node's option federation.
-	Federation    string `protobuf:"bytes,130,opt,name=federation,proto3" json:"federation,omitempty"`
+	Federation string `protobuf:"bytes,130,opt,name=federation,proto3" json:"federation,omitempty"`
+	// The cluster belongs to a federation, and serves no path until an operator confirms its routes.
+	Unconfirmed   bool `protobuf:"varint,131,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10769,6 +10780,13 @@ func (x *Status) GetFederation() string {
 		return x.Federation
 	}
 	return ""
+}
+
+func (x *Status) GetUnconfirmed() bool {
+	if x != nil {
+		return x.Unconfirmed
+	}
+	return false
 }
 
 // SplitBrain says that a node does not share the history of the node that reports it. See "Split brain" in docs/repair.md.
@@ -15230,9 +15248,11 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
 	"lock_delay\x18\x06 \x01(\v2\x16.lockstep.v1.LockDelayR\tlockDelay\x12)\n" +
 	"\x05ahead\x18\a \x01(\v2\x13.lockstep.v1.WaiterR\x05ahead\x12\x16\n" +
-	"\x06nested\x18\b \x01(\bR\x06nested\"D\n" +
+	"\x06nested\x18\b \x01(\bR\x06nested\"e\n" +
 	"\x06GetACL\x12:\n" +
-	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"\xf9\x02\n" +
+	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x1f\n" +
+	"\vwith_hashes\x18\x02 \x01(\bR\n" +
+	"withHashes\"\xf9\x02\n" +
 	"\x03ACL\x12-\n" +
 	"\x05rules\x18\x01 \x03(\v2\x17.lockstep.v1.AccessRuleR\x05rules\x12*\n" +
 	"\x06quotas\x18\x02 \x03(\v2\x12.lockstep.v1.QuotaR\x06quotas\x129\n" +
@@ -15392,7 +15412,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\bcritical\x18\x01 \x01(\bR\bcritical\x12\x12\n" +
 	"\x04what\x18\x02 \x01(\tR\x04what\x12\x16\n" +
 	"\x06remedy\x18\x03 \x01(\tR\x06remedy\"\v\n" +
-	"\tGetStatus\"\xd1\n" +
+	"\tGetStatus\"\xf4\n" +
 	"\n" +
 	"\x06Status\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
@@ -15443,7 +15463,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"splitBrain\x12\x1f\n" +
 	"\n" +
 	"federation\x18\x82\x01 \x01(\tR\n" +
-	"federationB\f\n" +
+	"federation\x12!\n" +
+	"\vunconfirmed\x18\x83\x01 \x01(\bR\vunconfirmedB\f\n" +
 	"\n" +
 	"_disk_free\"L\n" +
 	"\n" +
