@@ -21,5 +21,8 @@ func (c *Client) dialCluster(name string, addresses []string) (*Client, error) {
 	}
 	deps.Rand = rand.New(c.rng)
 	deps.Closed = nil
+	if deps.Observer != nil {
+		deps.Observer = deps.Observer.Dialed(name)
+	}
 	return New(c.ctx, cfg, deps)
 }

@@ -243,3 +243,6 @@ func TestAnswerThatArrivesWhileItIsGivenUp(t *testing.T) {
 		s.exactlyOnce(t)
 	})
 }
+
+// Dialed implements traffic.Observer.
+func (*notebook) Dialed(string) traffic.Observer { return nil }

@@ -62,3 +62,6 @@ func (o *Observer) SessionChanged(c traffic.SessionChange) {
 	}
 	o.record.Record(e)
 }
+
+// Dialed implements traffic.Observer.
+func (*Observer) Dialed(string) traffic.Observer { return nil }

@@ -27,6 +27,9 @@ type Observer interface {
 	Acknowledged(a Acknowledgement)
 	// SessionChanged is called when a session's state has changed from the client's point of view.
 	SessionChanged(c SessionChange)
+	// Dialed returns the observer for further connections of the client, to a cluster of its federation. Their calls and sessions
+	// have numbers of their own. The result may be nil.
+	Dialed(cluster string) Observer
 }
 
 // Sending is one transmission of a request.

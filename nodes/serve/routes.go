@@ -25,7 +25,9 @@ func (s *Server) federation() string {
 // refusalFrame returns a refusal without what the caller may not read, and with the addresses of a cluster that it names.
 func (c *Caller) refusalFrame(refused *engine.Refused) *lockstepv1.NodeFrame {
 	frame := wire.Answer(c.redact(refused))
-	if table := c.server.Routes(); refused.Reason == engine.ReasonMoved && table != nil {
+	table := c.server.Routes()
+	frame.GetRefusal().Federated = table != nil
+	if refused.Reason == engine.ReasonMoved && table != nil {
 		owner, _ := table.Clusters.Find(refused.Limit)
 		frame.GetRefusal().Addresses = owner.Addresses
 		frame.GetRefusal().Detail += " (" + strings.Join(owner.Addresses, ", ") + ")"

@@ -24,7 +24,7 @@ func Answer(result engine.Result) *lockstepv1.NodeFrame {
 //lockstep:copy toTakenOver(*engine.TakenOver) *lockstepv1.SessionTakenOver
 //lockstep:copy toCancelled(*engine.Cancelled) *lockstepv1.Cancelled Grant=-
 //lockstep:copy toLeased(*engine.Leased) *lockstepv1.Leased Grant=-
-//lockstep:copy toRefusal(*engine.Refused) *lockstepv1.Refusal Addresses=-
+//lockstep:copy toRefusal(*engine.Refused) *lockstepv1.Refusal Addresses=- Federated=-
 
 func finishToCancelled(m *lockstepv1.Cancelled, r *engine.Cancelled) {
 	if r.Outcome == engine.WasGranted {

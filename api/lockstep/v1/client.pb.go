@@ -293,6 +293,8 @@ const (
 	WatchEnded_REASON_FORBIDDEN WatchEnded_Reason = 5
 	// The client's principal has as many watches at this node as its quota allows.
 	WatchEnded_REASON_QUOTA WatchEnded_Reason = 6
+	// Paths of the watch have moved to or from this cluster, or it does not serve the prefix. Start again with a listing, at their owners.
+	WatchEnded_REASON_MOVED WatchEnded_Reason = 7
 )
 
 // Enum value maps for WatchEnded_Reason.
@@ -305,6 +307,7 @@ var (
 		4: "REASON_INVALID",
 		5: "REASON_FORBIDDEN",
 		6: "REASON_QUOTA",
+		7: "REASON_MOVED",
 	}
 	WatchEnded_Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":  0,
@@ -314,6 +317,7 @@ var (
 		"REASON_INVALID":      4,
 		"REASON_FORBIDDEN":    5,
 		"REASON_QUOTA":        6,
+		"REASON_MOVED":        7,
 	}
 )
 
@@ -6450,8 +6454,10 @@ func (x *WatchConfirmed) GetAclVersion() uint64 {
 }
 
 type WatchStarted struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Position      *Position              `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Position *Position              `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
+	// As in ReadInfo: the watch lacks the events of the paths that this table routes to other clusters.
+	Routes        *RouteTable `protobuf:"bytes,2,opt,name=routes,proto3" json:"routes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6489,6 +6495,13 @@ func (*WatchStarted) Descriptor() ([]byte, []int) {
 func (x *WatchStarted) GetPosition() *Position {
 	if x != nil {
 		return x.Position
+	}
+	return nil
+}
+
+func (x *WatchStarted) GetRoutes() *RouteTable {
+	if x != nil {
+		return x.Routes
 	}
 	return nil
 }
@@ -6550,8 +6563,11 @@ type WatchEnded struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Reason WatchEnded_Reason      `protobuf:"varint,1,opt,name=reason,proto3,enum=lockstep.v1.WatchEnded_Reason" json:"reason,omitempty"`
 	// The oldest position after which a watch can resume.
-	Oldest        *Position `protobuf:"bytes,2,opt,name=oldest,proto3" json:"oldest,omitempty"`
-	Detail        string    `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	Oldest *Position `protobuf:"bytes,2,opt,name=oldest,proto3" json:"oldest,omitempty"`
+	Detail string    `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	// With REASON_MOVED, if one other cluster owns the whole prefix: its name, and its nodes.
+	Cluster       string   `protobuf:"bytes,4,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Addresses     []string `protobuf:"bytes,5,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6605,6 +6621,20 @@ func (x *WatchEnded) GetDetail() string {
 		return x.Detail
 	}
 	return ""
+}
+
+func (x *WatchEnded) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *WatchEnded) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
 }
 
 type SessionEvents struct {
@@ -15048,17 +15078,20 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04body\"1\n" +
 	"\x0eWatchConfirmed\x12\x1f\n" +
 	"\vacl_version\x18\x01 \x01(\x04R\n" +
-	"aclVersion\"A\n" +
+	"aclVersion\"r\n" +
 	"\fWatchStarted\x121\n" +
-	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"j\n" +
+	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12/\n" +
+	"\x06routes\x18\x02 \x01(\v2\x17.lockstep.v1.RouteTableR\x06routes\"j\n" +
 	"\vWatchEvents\x12*\n" +
 	"\x06events\x18\x01 \x03(\v2\x12.lockstep.v1.EventR\x06events\x12/\n" +
-	"\athrough\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\athrough\"\xac\x02\n" +
+	"\athrough\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\athrough\"\xf6\x02\n" +
 	"\n" +
 	"WatchEnded\x126\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x1e.lockstep.v1.WatchEnded.ReasonR\x06reason\x12-\n" +
 	"\x06oldest\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\x06oldest\x12\x16\n" +
-	"\x06detail\x18\x03 \x01(\tR\x06detail\"\x9e\x01\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\x18\n" +
+	"\acluster\x18\x04 \x01(\tR\acluster\x12\x1c\n" +
+	"\taddresses\x18\x05 \x03(\tR\taddresses\"\xb0\x01\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13REASON_HISTORY_GONE\x10\x01\x12\x13\n" +
@@ -15066,7 +15099,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x0eREASON_STOPPED\x10\x03\x12\x12\n" +
 	"\x0eREASON_INVALID\x10\x04\x12\x14\n" +
 	"\x10REASON_FORBIDDEN\x10\x05\x12\x10\n" +
-	"\fREASON_QUOTA\x10\x06\"w\n" +
+	"\fREASON_QUOTA\x10\x06\x12\x10\n" +
+	"\fREASON_MOVED\x10\a\"w\n" +
 	"\rSessionEvents\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12*\n" +
 	"\x06events\x18\x02 \x03(\v2\x12.lockstep.v1.EventR\x06events\x12 \n" +
@@ -15949,8 +15983,8 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*SessionInfo)(nil),             // 198: lockstep.v1.SessionInfo
 	(*Waiter)(nil),                  // 199: lockstep.v1.Waiter
 	(*WaitOutcome)(nil),             // 200: lockstep.v1.WaitOutcome
-	(*Event)(nil),                   // 201: lockstep.v1.Event
-	(*RouteTable)(nil),              // 202: lockstep.v1.RouteTable
+	(*RouteTable)(nil),              // 201: lockstep.v1.RouteTable
+	(*Event)(nil),                   // 202: lockstep.v1.Event
 	(*Lock)(nil),                    // 203: lockstep.v1.Lock
 	(Policy)(0),                     // 204: lockstep.v1.Policy
 	(DeadlockScheme)(0),             // 205: lockstep.v1.DeadlockScheme
@@ -16119,263 +16153,264 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	66,  // 153: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
 	191, // 154: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
 	193, // 155: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	201, // 156: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	193, // 157: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
-	4,   // 158: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	193, // 159: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	201, // 160: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	193, // 161: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
-	73,  // 162: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
-	202, // 163: lockstep.v1.ReadInfo.routes:type_name -> lockstep.v1.RouteTable
-	71,  // 164: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	75,  // 165: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
-	5,   // 166: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
-	203, // 167: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	72,  // 168: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	198, // 169: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
-	71,  // 170: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	78,  // 171: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
-	6,   // 172: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
-	198, // 173: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	72,  // 174: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	71,  // 175: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	199, // 176: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	72,  // 177: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
-	16,  // 178: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	204, // 179: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	205, // 180: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	71,  // 181: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	206, // 182: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	72,  // 183: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	71,  // 184: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	207, // 185: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	72,  // 186: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	71,  // 187: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
-	89,  // 188: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
-	198, // 189: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
-	72,  // 190: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
-	196, // 191: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
-	208, // 192: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
-	90,  // 193: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
-	209, // 194: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
-	199, // 195: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
-	89,  // 196: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
-	71,  // 197: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	203, // 198: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	206, // 199: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	95,  // 200: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	198, // 201: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	72,  // 202: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	93,  // 203: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	186, // 204: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	187, // 205: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
-	94,  // 206: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
-	199, // 207: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	96,  // 208: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
-	194, // 209: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
-	196, // 210: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
-	208, // 211: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
-	199, // 212: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
-	71,  // 213: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	103, // 214: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	104, // 215: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	105, // 216: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	72,  // 217: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	99,  // 218: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	106, // 219: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	71,  // 220: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
-	102, // 221: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
-	102, // 222: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
-	72,  // 223: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
-	7,   // 224: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
-	16,  // 225: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	98,  // 226: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	106, // 227: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
-	8,   // 228: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	111, // 229: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	190, // 230: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	113, // 231: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	113, // 232: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	116, // 233: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	115, // 234: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	113, // 235: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	113, // 236: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	188, // 237: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
-	189, // 238: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
-	190, // 239: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	190, // 240: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	193, // 241: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	125, // 242: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	123, // 243: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	122, // 244: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	121, // 245: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	124, // 246: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
-	191, // 247: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	53,  // 248: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	70,  // 249: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 250: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
-	18,  // 251: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 252: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 253: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	25,  // 254: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
-	25,  // 255: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	59,  // 256: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	25,  // 257: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
-	53,  // 258: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	79,  // 259: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	27,  // 260: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 261: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	27,  // 262: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 263: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	27,  // 264: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	30,  // 265: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	51,  // 266: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	56,  // 267: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	45,  // 268: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	47,  // 269: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	25,  // 270: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	25,  // 271: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	84,  // 272: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	76,  // 273: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	81,  // 274: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	101, // 275: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	86,  // 276: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	88,  // 277: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
-	92,  // 278: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	114, // 279: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	120, // 280: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	118, // 281: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
-	110, // 282: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	110, // 283: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	98,  // 284: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	25,  // 285: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	173, // 286: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
-	176, // 287: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
-	25,  // 288: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
-	25,  // 289: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
-	25,  // 290: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
-	25,  // 291: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
-	182, // 292: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
-	25,  // 293: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
-	25,  // 294: lockstep.v1.GiveRangeResponse.done:type_name -> lockstep.v1.Done
-	71,  // 295: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
-	202, // 296: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
-	174, // 297: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
-	210, // 298: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
-	210, // 299: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
-	203, // 300: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
-	211, // 301: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
-	16,  // 302: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 303: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
-	212, // 304: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
-	16,  // 305: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
-	202, // 306: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
-	16,  // 307: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 308: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
-	210, // 309: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
-	193, // 310: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
-	16,  // 311: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
-	210, // 312: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
-	211, // 313: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
-	16,  // 314: lockstep.v1.GiveRange.header:type_name -> lockstep.v1.RequestHeader
-	196, // 315: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	190, // 316: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
-	120, // 317: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
-	17,  // 318: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	19,  // 319: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	21,  // 320: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
-	23,  // 321: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
-	24,  // 322: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	57,  // 323: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	49,  // 324: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
-	52,  // 325: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	77,  // 326: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	128, // 327: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	26,  // 328: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	31,  // 329: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	32,  // 330: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	29,  // 331: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	50,  // 332: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	55,  // 333: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	44,  // 334: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	46,  // 335: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	48,  // 336: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	82,  // 337: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	83,  // 338: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	74,  // 339: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	80,  // 340: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	100, // 341: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	85,  // 342: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	87,  // 343: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
-	91,  // 344: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	112, // 345: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	63,  // 346: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
-	119, // 347: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	117, // 348: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
-	108, // 349: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	109, // 350: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	97,  // 351: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	107, // 352: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	172, // 353: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
-	175, // 354: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
-	177, // 355: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
-	178, // 356: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
-	179, // 357: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
-	180, // 358: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
-	181, // 359: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
-	183, // 360: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
-	184, // 361: lockstep.v1.ClusterService.GiveRange:input_type -> lockstep.v1.GiveRange
-	126, // 362: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	130, // 363: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	131, // 364: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	132, // 365: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
-	133, // 366: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
-	134, // 367: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	135, // 368: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	136, // 369: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
-	137, // 370: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	138, // 371: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	129, // 372: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	139, // 373: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	140, // 374: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	141, // 375: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	142, // 376: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	143, // 377: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	144, // 378: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	145, // 379: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	146, // 380: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	147, // 381: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	148, // 382: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	149, // 383: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	150, // 384: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	151, // 385: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	152, // 386: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	153, // 387: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	154, // 388: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
-	155, // 389: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	156, // 390: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	65,  // 391: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	157, // 392: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	158, // 393: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
-	159, // 394: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	160, // 395: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	161, // 396: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	162, // 397: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	163, // 398: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
-	164, // 399: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
-	165, // 400: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
-	166, // 401: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
-	167, // 402: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
-	168, // 403: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
-	169, // 404: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
-	170, // 405: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
-	171, // 406: lockstep.v1.ClusterService.GiveRange:output_type -> lockstep.v1.GiveRangeResponse
-	127, // 407: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	363, // [363:408] is the sub-list for method output_type
-	318, // [318:363] is the sub-list for method input_type
-	318, // [318:318] is the sub-list for extension type_name
-	318, // [318:318] is the sub-list for extension extendee
-	0,   // [0:318] is the sub-list for field type_name
+	201, // 156: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
+	202, // 157: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	193, // 158: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	4,   // 159: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	193, // 160: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	202, // 161: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	193, // 162: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	73,  // 163: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
+	201, // 164: lockstep.v1.ReadInfo.routes:type_name -> lockstep.v1.RouteTable
+	71,  // 165: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	75,  // 166: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
+	5,   // 167: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
+	203, // 168: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	72,  // 169: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	198, // 170: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	71,  // 171: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	78,  // 172: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
+	6,   // 173: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
+	198, // 174: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	72,  // 175: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	71,  // 176: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	199, // 177: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	72,  // 178: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	16,  // 179: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	204, // 180: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	205, // 181: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	71,  // 182: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	206, // 183: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	72,  // 184: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	71,  // 185: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	207, // 186: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	72,  // 187: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	71,  // 188: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
+	89,  // 189: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
+	198, // 190: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	72,  // 191: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
+	196, // 192: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	208, // 193: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	90,  // 194: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
+	209, // 195: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	199, // 196: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	89,  // 197: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
+	71,  // 198: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	203, // 199: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	206, // 200: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	95,  // 201: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	198, // 202: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	72,  // 203: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	93,  // 204: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
+	186, // 205: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	187, // 206: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	94,  // 207: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
+	199, // 208: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	96,  // 209: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
+	194, // 210: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
+	196, // 211: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
+	208, // 212: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
+	199, // 213: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
+	71,  // 214: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	103, // 215: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	104, // 216: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	105, // 217: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	72,  // 218: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	99,  // 219: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	106, // 220: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	71,  // 221: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
+	102, // 222: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
+	102, // 223: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
+	72,  // 224: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
+	7,   // 225: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
+	16,  // 226: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	98,  // 227: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	106, // 228: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	8,   // 229: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	111, // 230: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	190, // 231: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	113, // 232: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	113, // 233: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	116, // 234: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	115, // 235: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	113, // 236: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	113, // 237: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	188, // 238: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	189, // 239: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
+	190, // 240: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	190, // 241: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	193, // 242: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	125, // 243: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	123, // 244: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	122, // 245: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	121, // 246: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	124, // 247: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
+	191, // 248: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	53,  // 249: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	70,  // 250: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 251: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
+	18,  // 252: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 253: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 254: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	25,  // 255: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
+	25,  // 256: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	59,  // 257: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	25,  // 258: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
+	53,  // 259: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	79,  // 260: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	27,  // 261: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 262: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	27,  // 263: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 264: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	27,  // 265: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	30,  // 266: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	51,  // 267: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	56,  // 268: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	45,  // 269: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	47,  // 270: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	25,  // 271: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	25,  // 272: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	84,  // 273: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	76,  // 274: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	81,  // 275: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	101, // 276: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	86,  // 277: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	88,  // 278: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
+	92,  // 279: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	114, // 280: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	120, // 281: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	118, // 282: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
+	110, // 283: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	110, // 284: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	98,  // 285: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	25,  // 286: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	173, // 287: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
+	176, // 288: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
+	25,  // 289: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
+	25,  // 290: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
+	25,  // 291: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
+	25,  // 292: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
+	182, // 293: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
+	25,  // 294: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
+	25,  // 295: lockstep.v1.GiveRangeResponse.done:type_name -> lockstep.v1.Done
+	71,  // 296: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
+	201, // 297: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
+	174, // 298: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
+	210, // 299: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
+	210, // 300: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
+	203, // 301: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
+	211, // 302: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
+	16,  // 303: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 304: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
+	212, // 305: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
+	16,  // 306: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
+	201, // 307: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
+	16,  // 308: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 309: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
+	210, // 310: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
+	193, // 311: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
+	16,  // 312: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
+	210, // 313: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
+	211, // 314: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
+	16,  // 315: lockstep.v1.GiveRange.header:type_name -> lockstep.v1.RequestHeader
+	196, // 316: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	190, // 317: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	120, // 318: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 319: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 320: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 321: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
+	23,  // 322: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
+	24,  // 323: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	57,  // 324: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	49,  // 325: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
+	52,  // 326: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	77,  // 327: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	128, // 328: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	26,  // 329: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	31,  // 330: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	32,  // 331: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	29,  // 332: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	50,  // 333: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	55,  // 334: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	44,  // 335: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	46,  // 336: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	48,  // 337: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	82,  // 338: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	83,  // 339: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	74,  // 340: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	80,  // 341: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	100, // 342: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	85,  // 343: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	87,  // 344: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
+	91,  // 345: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	112, // 346: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	63,  // 347: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
+	119, // 348: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	117, // 349: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	108, // 350: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	109, // 351: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	97,  // 352: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	107, // 353: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	172, // 354: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
+	175, // 355: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
+	177, // 356: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
+	178, // 357: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
+	179, // 358: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
+	180, // 359: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
+	181, // 360: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
+	183, // 361: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
+	184, // 362: lockstep.v1.ClusterService.GiveRange:input_type -> lockstep.v1.GiveRange
+	126, // 363: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	130, // 364: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	131, // 365: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	132, // 366: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
+	133, // 367: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
+	134, // 368: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	135, // 369: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	136, // 370: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
+	137, // 371: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	138, // 372: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	129, // 373: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	139, // 374: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	140, // 375: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	141, // 376: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	142, // 377: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	143, // 378: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	144, // 379: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	145, // 380: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	146, // 381: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	147, // 382: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	148, // 383: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	149, // 384: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	150, // 385: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	151, // 386: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	152, // 387: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	153, // 388: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	154, // 389: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
+	155, // 390: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	156, // 391: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	65,  // 392: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	157, // 393: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	158, // 394: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	159, // 395: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	160, // 396: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	161, // 397: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	162, // 398: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	163, // 399: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
+	164, // 400: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
+	165, // 401: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
+	166, // 402: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
+	167, // 403: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
+	168, // 404: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
+	169, // 405: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
+	170, // 406: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
+	171, // 407: lockstep.v1.ClusterService.GiveRange:output_type -> lockstep.v1.GiveRangeResponse
+	127, // 408: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	364, // [364:409] is the sub-list for method output_type
+	319, // [319:364] is the sub-list for method input_type
+	319, // [319:319] is the sub-list for extension type_name
+	319, // [319:319] is the sub-list for extension extendee
+	0,   // [0:319] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }

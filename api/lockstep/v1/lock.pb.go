@@ -2398,7 +2398,9 @@ type Refusal struct {
 	// The owner's age, with REASON_DEADLOCK and REASON_DIED. The owner keeps it until its next grant.
 	Age uint64 `protobuf:"varint,50,opt,name=age,proto3" json:"age,omitempty"`
 	// With REASON_MOVED: the nodes of the cluster that limit names.
-	Addresses     []string `protobuf:"bytes,51,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	Addresses []string `protobuf:"bytes,51,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	// The cluster belongs to a federation. A lease that it does not know may be in another cluster.
+	Federated     bool `protobuf:"varint,52,opt,name=federated,proto3" json:"federated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2487,6 +2489,13 @@ func (x *Refusal) GetAddresses() []string {
 		return x.Addresses
 	}
 	return nil
+}
+
+func (x *Refusal) GetFederated() bool {
+	if x != nil {
+		return x.Federated
+	}
+	return false
 }
 
 // Rules apply to the locks of a namespace.
@@ -3380,7 +3389,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\aRevoker\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x99\x02\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xb7\x02\n" +
 	"\aRefusal\x12+\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x13.lockstep.v1.ReasonR\x06reason\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12*\n" +
@@ -3389,7 +3398,8 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x0eretry_after_ns\x18\x05 \x01(\x03R\fretryAfterNs\x121\n" +
 	"\bposition\x18\x06 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x10\n" +
 	"\x03age\x182 \x01(\x04R\x03age\x12\x1c\n" +
-	"\taddresses\x183 \x03(\tR\taddresses\"\xce\x01\n" +
+	"\taddresses\x183 \x03(\tR\taddresses\x12\x1c\n" +
+	"\tfederated\x184 \x01(\bR\tfederated\"\xce\x01\n" +
 	"\x05Rules\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\thierarchy\x18\x02 \x01(\bR\thierarchy\x12+\n" +
