@@ -17,8 +17,12 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// headerReason is the response header that names the reason for an error.
-const headerReason = "Lockstep-Reason"
+const (
+	// headerReason is the response header that names the reason for an error.
+	headerReason = "Lockstep-Reason"
+	// headerAddresses lists the nodes of the cluster to which a path has moved.
+	headerAddresses = "Lockstep-Addresses"
+)
 
 // reasonOf returns the reason of a refusal, or 0 for other errors.
 func reasonOf(err error) lockstepv1.Reason {
@@ -55,12 +59,12 @@ func failure(code connect.Code, reason, format string, args ...any) *connect.Err
 var codes = func() map[string]connect.Code {
 	all := map[string]connect.Code{}
 	for code, reasons := range map[connect.Code]string{
-		connect.CodeInvalidArgument:   "invalid secret_reused sequence_reused sequence_window",
+		connect.CodeInvalidArgument:   "invalid secret_reused sequence_reused sequence_window apart spread",
 		connect.CodePermissionDenied:  "forbidden not_yours not_permitted not_bound",
 		connect.CodeNotFound:          "lease_ended lease_unknown not_holder no_grant session_unknown session_expired session_superseded",
 		connect.CodeAborted:           "held timed_out version revoked cancelled deadlock died upgrade_conflict",
 		connect.CodeResourceExhausted: "quota resource_exhausted",
-		connect.CodeUnavailable:       "no_leader no_quorum unknown_outcome busy too_stale stopping no_member old_member",
+		connect.CodeUnavailable:       "no_leader no_quorum unknown_outcome busy too_stale stopping no_member old_member moving",
 	} {
 		for reason := range strings.FieldsSeq(reasons) {
 			all[reason] = code
@@ -112,6 +116,9 @@ func detailed(reason string, of cause) error {
 	}
 	if wait := time.Duration(of.GetRetryAfterNs()); wait > 0 {
 		err.Meta().Set("Retry-After", strconv.Itoa(int((wait+time.Second-1)/time.Second)))
+	}
+	if refusal, is := of.(*lockstepv1.Refusal); is && len(refusal.GetAddresses()) > 0 {
+		err.Meta().Set(headerAddresses, strings.Join(refusal.GetAddresses(), ","))
 	}
 	return err
 }

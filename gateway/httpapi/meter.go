@@ -41,7 +41,7 @@ func outcomeOf(reason string) serve.Outcome {
 		return serve.OutcomeDenied
 	case code == connect.CodeResourceExhausted, reason == "busy":
 		return serve.OutcomeLimited
-	case code == connect.CodeUnavailable:
+	case code == connect.CodeUnavailable && reason != "moving":
 		return serve.OutcomeFailed
 	default:
 		return serve.OutcomeRefused

@@ -64,8 +64,9 @@ func routeOf(m protoreflect.MethodDescriptor) route {
 	to := route{maxBytes: maxBody, serverStreams: m.IsStreamingServer(), follows: m.Name() == "Follow"}
 	requests, responses := typeOf(m.Input()), typeOf(m.Output())
 	to.request = frameOf(requests.New().Interface()).BodyName()
-	if m.Name() == "SetACL" {
-		to.maxBytes = maxACLBody
+	switch m.Name() {
+	case "SetACL", "SetClusters", "SetRoutes", "CopyValues":
+		to.maxBytes = maxOperatorBody
 	}
 	options := connect.WithHandlerOptions(readLimit(int(to.maxBytes)),
 		connect.WithCodec(codec("proto")), connect.WithCodec(codec("json")), connect.WithCodec(codec("json; charset=utf-8")))

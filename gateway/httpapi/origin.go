@@ -24,7 +24,7 @@ func (s *Server) handleCORS(w http.ResponseWriter, r *http.Request) bool {
 	h.Set("Access-Control-Allow-Origin", origins[0])
 	h.Set("Access-Control-Allow-Credentials", "true")
 	h.Set("Access-Control-Expose-Headers",
-		"Lockstep-Reason, Lockstep-Session, Retry-After, Grpc-Status, Grpc-Message, Grpc-Status-Details-Bin")
+		"Lockstep-Reason, Lockstep-Session, Lockstep-Addresses, Retry-After, Grpc-Status, Grpc-Message, Grpc-Status-Details-Bin")
 	h.Set("Vary", "Origin")
 	if r.Method != http.MethodOptions {
 		return true

@@ -31,10 +31,10 @@ const (
 	writeTimeout = 30 * time.Second
 	// idleTimeout is how long a connection stays open without requests.
 	idleTimeout = 2 * time.Minute
-	// maxHeader limits the size of a request's headers, and maxBody that of its body. SetACL has the larger limit maxACLBody.
-	maxHeader  = 16 << 10
-	maxBody    = 64 << 10
-	maxACLBody = 1 << 20
+	// maxHeader limits the size of a request's headers, and maxBody that of its body. Operators may send larger lists.
+	maxHeader       = 16 << 10
+	maxBody         = 64 << 10
+	maxOperatorBody = 1 << 20
 	// requestOverhead estimates the memory that a request needs besides its body: a stack, headers and buffers.
 	requestOverhead = 16 << 10
 	// maxStreams exceeds the number of waiting leases that a principal may have. Otherwise a gRPC client could queue a release behind them.

@@ -20,10 +20,13 @@ type writer struct {
 	pace func() error
 }
 
-// WriteHeader adds a reason to the errors that package connect generates itself.
+// WriteHeader adds a reason to the errors that package connect generates itself, and sets the status for which it has no code.
 func (w *writer) WriteHeader(status int) {
 	if h := w.Header(); status >= http.StatusBadRequest && h.Get(headerReason) == "" {
 		h.Set(headerReason, "invalid")
+	}
+	if status == http.StatusBadRequest && w.Header().Get(headerReason) == "moved" {
+		status = http.StatusMisdirectedRequest // after a redirect, the caller would send Extend and Release to the wrong cluster
 	}
 	w.ResponseWriter.WriteHeader(status)
 }

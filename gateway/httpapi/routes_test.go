@@ -1,0 +1,77 @@
+package httpapi
+
+import (
+	"crypto/rand"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/clienttest"
+	"lockstep/nodes/nodestest"
+)
+
+// inFederation runs a test with a user of each of the clusters a and b. a owns all paths.
+func inFederation(t *testing.T, test func(t *testing.T, f *clienttest.Federation, a, b user)) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { clock.Sleep(time.Minute) })
+		f := clienttest.StartFederation(t, nodestest.Config{}, "a", "b")
+		userOf := func(name string) user {
+			b := &bed{Cluster: f.Clusters[name].Cluster, t: t, servers: map[string]*Server{}}
+			node := b.Followers()[0]
+			b.serve(node)
+			t.Cleanup(b.servers[node].Close)
+			return b.user("root", node)
+		}
+		test(t, f, userOf("a"), userOf("b"))
+	})
+}
+
+func TestCallersAreToldOfAMove(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *clienttest.Federation, a, b user) {
+		held := a.want("200", "Lease/Acquire", `{"path":"/open/x"}`).field("secret")
+		mover, _, header := a.open()
+		mover.want("200", "Cluster/Drain", `{%s,"range":{"prefix":"/open"},"to":"b","forNs":30e9}`, header(1))
+		request := `{"path":"/open/y","secret":"` + rand.Text() + `"}`
+		require.Equal(t, "1", a.want("503 moving", "Lease/Acquire", "%s", request).header.Get("Retry-After"))
+		a.state("503 moving", "LOCK", "one")
+		a.want("200", "Lease/Extend", bySecret, held)
+		a.want("200", "Lease/Release", bySecret, held)
+
+		f.Move(t, "/open", "b")
+		b.want("200", "Lease/Acquire", "%s", request)
+		b.state("200", "LOCK", "one")
+		addresses := strings.Join(f.Clusters["b"].Addresses(), ",")
+		for _, r := range []reply{
+			a.want("421 moved", "Lease/Acquire", "%s", request), a.want("421 moved", "Lock/ListLocks", `{"prefix":"/open"}`),
+			a.state("421 moved", "LOCK", "two"), a.state("421 moved", "UNLOCK", "one"),
+		} {
+			require.Equal(t, addresses, r.header.Get(headerAddresses))
+			require.Contains(t, r.field("message"), "cluster b")
+		}
+		require.Equal(t, "b", a.want("200", "Cluster/GetRoutes", "{}").field("routes", "table", "routes", 1, "cluster"))
+
+		for _, via := range []connect.ClientOption{connect.WithGRPC(), connect.WithGRPCWeb(), connect.WithProtoJSON()} {
+			c := connect.NewClient[lockstepv1.LeaseServiceAcquireRequest, lockstepv1.LeaseServiceAcquireResponse](a, "http://node"+acquirePath, via)
+			_, err := c.CallUnary(t.Context(), connect.NewRequest(&lockstepv1.LeaseServiceAcquireRequest{Path: "/open/x"}))
+			var refused *connect.Error
+			require.ErrorAs(t, err, &refused)
+			require.Equal(t, connect.CodeFailedPrecondition, refused.Code())
+			require.Equal(t, addresses, refused.Meta().Get(headerAddresses))
+		}
+	})
+}
+
+func TestRequestsThatNoClusterCanServe(t *testing.T) {
+	inFederation(t, func(t *testing.T, _ *clienttest.Federation, a, _ user) {
+		root, _, header := a.open()
+		root.want("200", "Cluster/Spread", `{%s,"path":"/open"}`, header(1))
+		root.want("400 routes", "Cluster/InitRoutes", `{%s,"federation":"other"}`, header(2))
+		a.want("400 spread", "Lease/Acquire", `{"path":"/open"}`)
+		a.want("400 apart", "Lease/Acquire", `{"path":"/open/x","and":[{"path":"/open/y"}]}`)
+	})
+}
