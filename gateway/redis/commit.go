@@ -21,6 +21,7 @@ func (c *conn) pipeline(calls []call) {
 	if len(calls) >= longPipeline {
 		transact = c.transactInTurn
 	}
+	var move moveWait
 	for limit := len(calls); len(calls) > 0 && c.active(); {
 		n, err := transact(calls[:min(limit, len(calls))])
 		switch {
@@ -28,6 +29,8 @@ func (c *conn) pipeline(calls []call) {
 			c.send(c.txn.replies)
 		case n > 1 && !errors.Is(err, errInDoubt) && !errors.Is(err, errTokenLost):
 			limit, n = n/2, 0 // nothing took effect, and a single command may be to blame: retry with half as many
+		case len(calls) == 1 && errors.Is(err, errMoving) && move.pause(c):
+			n = 0
 		default:
 			c.send(slices.Repeat([]reply{failure(err)}, n))
 		}
@@ -71,6 +74,9 @@ func (c *conn) transact(calls []call) (n int, err error) {
 			return n, errContended
 		}
 		answer, err := c.submit(len(calls) == 1, deadline)
+		if errors.Is(err, errMoving) && t.changes() && t.guessed() { // a drain stops only new keys, and this one may exist
+			answer, err = c.ask(t.request(false /* changes */), false /* changes */, deadline)
+		}
 		switch {
 		case errors.Is(err, errNoPerm) && t.usedCache(): // a script may have built the path from a value that is now gone or hidden
 			t.phase = guessFree

@@ -86,7 +86,7 @@ func (c *conn) serve() {
 		c.keepPartial(rest)
 		c.out.flush()
 		c.payDebt()
-		c.closing = c.closing || c.refusing
+		c.closing = c.closing || c.refusing || c.keysHaveMoved()
 	}
 }
 

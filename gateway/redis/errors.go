@@ -35,6 +35,9 @@ var (
 	// TRYAGAIN, so LOADING is used only when a retry is safe.
 	errInDoubt  = errors.New("TRYAGAIN the command may have taken effect, but no leader has confirmed it")
 	errNoLeader = errors.New("LOADING the command was not executed, try again")
+	// errMoving and errMoved must not begin with MOVED or ASK, which would make a library speak Redis Cluster.
+	errMoving = errors.New("LOADING the command was not executed")
+	errMoved  = errors.New("LOADING the command was not executed, because another cluster has the keys")
 	// errNoRoomForReply replaces the replies to commands that were executed.
 	errNoRoomForReply = errors.New("TRYAGAIN the command may have taken effect, but your principal has no memory left for the reply")
 	// errStopping ends a connection, so that its client finds another node.
@@ -65,6 +68,11 @@ func errRefused(r *lockstepv1.Refusal) error {
 		return errors.New("ERR the key cannot be overwritten while a client of another protocol is waiting for its lock: delete the key")
 	case reason == lockstepv1.Reason_REASON_LEASE_ENDED:
 		return errors.New("ERR the key has expired, or the cluster was restored: stop the work, and delete the key")
+	case reason == lockstepv1.Reason_REASON_MOVING:
+		return fmt.Errorf("%w: %s", errMoving, r.GetDetail())
+	case reason == lockstepv1.Reason_REASON_MOVED:
+		return fmt.Errorf("%w: use the Redis port of cluster %s, whose nodes are %s",
+			errMoved, r.GetLimit(), strings.Join(r.GetAddresses(), ", "))
 	default:
 		return errors.New("ERR " + r.GetDetail())
 	}

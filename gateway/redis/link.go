@@ -162,6 +162,8 @@ func (c *conn) ask(f *lockstepv1.ClientFrame, changes bool, deadline time.Time) 
 	refusal, refused := errors.AsType[*serve.RefusalError](err)
 	if !refused { // the rest of the pipeline would fail in the same way
 		c.pipelineErr = c.notExecuted(err, retry.Retryable(err))
+	} else if refusal.Refusal.GetReason() == lockstepv1.Reason_REASON_MOVED {
+		c.pipelineErr = errRefused(refusal.Refusal)
 	}
 	switch {
 	case inDoubt:
