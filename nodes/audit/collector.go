@@ -124,6 +124,8 @@ func actionOf(k engine.EventKind, of *engine.Client) Action {
 		return PolicySet
 	case engine.EventACLSet:
 		return RightsSet
+	case engine.EventRoutesSet:
+		return RoutesSet
 	case engine.EventSessionOpened:
 		return SessionOpened
 	case engine.EventSessionTakenOver:
@@ -192,6 +194,8 @@ func (c *Collector) Applied(e *engine.Engine, a *replica.Applied) {
 			list, _ := e.ACL()
 			it.record = &Record{Reason: clip(changes(&c.acl, &list))}
 			c.acl = list
+		case engine.EventRoutesSet:
+			it.record = &Record{Reason: clip(routeChanges(ev.Routes))}
 		}
 	}
 }

@@ -172,6 +172,7 @@ func TestEveryActionHasItsLine(t *testing.T) {
 	s.apply(&engine.EndSession{Request: s.of(s.open("ci", "a program"))})
 	s.useLeases(s.open("alice", "alice@laptop[14] release"))
 	s.useKeys()
+	s.apply(&engine.RequireRoutes{Federation: "shop", Cluster: "east"})
 
 	s.collector.Note(audit.Record{
 		Action: audit.MembersChanged, Principal: "alice", Client: "alice@laptop[13] members", Reason: "add n4 at 10.0.0.4:7411",

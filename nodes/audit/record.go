@@ -48,6 +48,8 @@ const (
 	PolicySet Action = "policy-set"
 	// RightsSet: Path ("/"), Reason (what was given and taken away).
 	RightsSet Action = "rights-set"
+	// RoutesSet: Path ("/" or a namespace), Reason (what is new in the table of a federation).
+	RoutesSet Action = "routes-set"
 	// SessionOpened, SessionTakenOver, SessionEnded and SessionExpired have no other fields.
 	SessionOpened    Action = "session-opened"
 	SessionTakenOver Action = "session-taken-over"
@@ -76,6 +78,7 @@ func Actions() []Action {
 	return []Action{
 		Granted, Converted, Released, Expired, Revoking, Revoked, Broken, KeyDropped, LeftLocked, ValueSet, ValueCleared, PolicySet, RightsSet,
 		SessionOpened, SessionTakenOver, SessionEnded, SessionExpired, LeaseQueued, MembersChanged, BackupSent, Refused, ConnectionRefused,
+		RoutesSet,
 	}
 }
 

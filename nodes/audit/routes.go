@@ -1,0 +1,38 @@
+package audit
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"lockstep/engine/routes"
+)
+
+// routeChanges describes what is new in a table of routes.
+func routeChanges(c *routes.Change) string {
+	var news []string
+	before := c.Before
+	if before == nil {
+		before = new(routes.Table)
+		news = append(news, "federation "+c.After.Federation)
+	}
+	if c.After.Confirmed && !before.Confirmed {
+		news = append(news, "confirmed")
+	}
+	for _, cluster := range c.After.Clusters {
+		switch old, known := before.Clusters.Find(cluster.Name); {
+		case !known || old.Stage != cluster.Stage:
+			news = append(news, fmt.Sprintf("cluster %s is %v", cluster.Name, cluster.State()))
+		case old.Epoch != cluster.Epoch:
+			news = append(news, fmt.Sprintf("cluster %s was restored or wiped", cluster.Name))
+		case !slices.Equal(old.Addresses, cluster.Addresses):
+			news = append(news, fmt.Sprintf("cluster %s is at %s", cluster.Name, strings.Join(cluster.Addresses, ", ")))
+		}
+	}
+	for _, r := range c.After.Routes {
+		if !slices.Equal(before.Routes.In(r.Range), routes.Routes{r}) || r.Slots != 0 && !before.Routes.IsSpread(r.Prefix) {
+			news = append(news, fmt.Sprintf("%v belongs to %s", r.Range, r.Cluster))
+		}
+	}
+	return strings.Join(news, "; ")
+}
