@@ -11,6 +11,7 @@ import (
 
 	"lockstep/engine/mode"
 	"lockstep/engine/rights"
+	"lockstep/engine/routes"
 )
 
 // everyCommand returns one command of each kind, with every field set.
@@ -64,6 +65,19 @@ func everyCommand() []Command {
 		&ChangeKeys{SecretHash: [32]byte{6}, Principal: "p", Label: "l", IsRetry: true, Keys: []KeyChange{
 			{Path: "/a", Token: 3, Until: 4, Action: KeyPut, Data: "v", Hold: time.Minute, Forced: true}, {Path: "/b", Blocked: true},
 		}},
+		&RequireRoutes{Federation: "f", Cluster: "a"},
+		&InitRoutes{Request: r, Federation: "f", Cluster: "a"},
+		&SetClusters{Request: r, Federation: "f", Clusters: routes.Clusters{
+			{Name: "a", Epoch: 2, Stage: 3, Addresses: []string{"h"}, Revision: 4},
+		}},
+		&SetRoutes{Request: r, Confirm: true, Table: routes.Table{
+			Federation: "f", Cluster: "a", Counter: 9, Clusters: routes.Clusters{{Name: "a"}},
+			Routes: routes.Routes{{Range: rangeOf("/"), Cluster: "a", Number: 5}},
+		}},
+		&Spread{Request: r, Path: "/a"},
+		&Drain{Request: r, Range: rangeOf("/a@16+8"), To: "b", Number: 5, For: 1},
+		&GiveRange{Request: r, Number: 5, Digest: 6},
+		&CopyValues{Request: r, Range: rangeOf("/a"), Number: 5, Values: []CopiedValue{{"/a", "v", 4, "p"}}},
 	}
 }
 
@@ -131,6 +145,14 @@ func TestCommandFormatsArePinned(t *testing.T) {
 		"1580808080802007ac02c80180808080208101000001012a0000000000f403ac02000000",
 		"1780808080802007ac02c8018080808020810102042f612f62808080808080800280e0ba84bf03",
 		"1b06000000000000000000000000000000000000000000000000000000000000000170016c02022f6103080001017680e0ba84bf0301022f620000010000000001",
+		"1c01660161",
+		"1d80808080802007ac02c8018080808020810101660161",
+		"1e80808080802007ac02c801808080802081010166010161020304010168",
+		"1f80808080802007ac02c801808080802081010166016100090101610000000001012f000001610501",
+		"2080808080802007ac02c80180808080208101022f61",
+		"2180808080802007ac02c80180808080208101022f61100801620502",
+		"2280808080802007ac02c801808080802081010506",
+		"2380808080802007ac02c80180808080208101022f6100000501022f610176040170",
 	}
 	for i, c := range everyCommand() {
 		head, data := AppendBatch(nil, Batch{}), AppendBatch(nil, Batch{Commands: []Command{c}})

@@ -33,6 +33,7 @@ func TestProp_InvariantsHoldWhateverHappens(t *testing.T) {
 		limits.DuePerEntry = rapid.SampledFrom([]uint32{1, 2, 100}).Draw(t, "due per entry")
 		limits.FreedPerEntry = rapid.SampledFrom([]uint32{1, 3, 100}).Draw(t, "freed per entry")
 		w := newWorld(limits)
+		w.federated = round%4 == 3
 		e := New(Config{Epoch: 1, Limits: limits})
 		for range 1 + pick(t, 300, "entries") {
 			entry := w.entry(t, 1+pick(t, 3, "commands"))

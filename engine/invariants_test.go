@@ -264,6 +264,10 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"UsersAreCharged", "more than there is", func(e *Engine) { e.charge(e.users["p"], 1, 0) }},
 		{"UsersAreCharged", "memory of nobody", func(e *Engine) { e.charge(nil, 0, 1) }},
 		{"UsersAreCharged", "a principal without anything", func(e *Engine) { e.userOf("idle") }},
+		{"RoutesWellFormed", "a drain in an unconfirmed cluster", func(e *Engine) {
+			e.requireRoutes(&RequireRoutes{"f", "c"})
+			e.putDrain(Draining{Range: rangeOf("/a"), To: "c", Number: 1})
+		}},
 		{"DigestIsTheSum", "a change without notice", func(e *Engine) {
 			e.Digest()
 			s, _ := e.sessions.Get(3)

@@ -21,6 +21,8 @@ type world struct {
 	leases []AcquireLease
 	// keys counts the commands for keys.
 	keys int
+	// federated adds the commands of a federation.
+	federated bool
 }
 
 func newWorld(limits Limits) *world {
@@ -96,6 +98,9 @@ func (w *world) command(t *rapid.T) Command {
 	}
 	if list, _ := w.known.ACL(); pick(t, 60, "acl") == 0 || len(list.Rules) > 1 && pick(t, 4, "back") == 0 {
 		return w.aclOne(t)
+	}
+	if w.federated && pick(t, 7, "routes") == 2 {
+		return w.routesOne(t)
 	}
 	if pick(t, 7, "lease") == 3 {
 		return w.leaseOne(t)

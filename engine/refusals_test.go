@@ -168,7 +168,21 @@ var refusals = []struct {
 	{"to replace a key for which others wait", "keys k /x:put; acquire a /x wait=forever; keys l /x:put", nil, ReasonHeld},
 	{"to extend or replace a key that is being revoked", "keys k /x:put; revoke a /x token=1; keys l /x:put", nil, ReasonRevoked},
 	{"a decision of a former leader", "expire a term=7", nil, ReasonStaleTerm},
+	{"a path of another cluster", draining + "give a number=1; acquire b /x", nil, ReasonMoved},
+	{"a path that is about to move", draining + "acquire b /x", nil, ReasonMoving},
+	{"any path, of a federated cluster that is new, wiped or restored", "require-routes; acquire b /x", nil, ReasonMoving},
+	{"locks of two clusters at once", draining + "give a number=1; acquire b /w /x:exclusive", nil, ReasonApart},
+	{"the lock of a spread namespace", "init-routes a; spread a /x; acquire b /x", nil, ReasonSpread},
+	{"to spread a namespace that has a value", "init-routes a; set a /x to=v; spread a /x", nil, ReasonRoutes},
+	{"to spread the keys of the Redis port", "init-routes a; spread a /redis", nil, ReasonInvalid},
+	{"to move a range while another one leaves the cluster", draining + "drain b /y", nil, ReasonRoutes},
+	{
+		"to copy more values to a cluster than it has room for",
+		"limit locks=1; " + draining + "give a number=1; copy a /x number=9 /x/1:v:1 /x/2:v:2", nil, ReasonResourceExhausted,
+	},
 }
+
+const draining = "init-routes a; cluster a east; drain a /x to=east; "
 
 const refusalsPage = "../docs/refusals.md"
 

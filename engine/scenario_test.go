@@ -171,6 +171,8 @@ func (s *scenario) command(w words) Command {
 		return &Cancel{Request: s.header(w), Target: w.number("target", 0)}
 	case "rules":
 		return s.rules(w)
+	case "require-routes", "init-routes", "cluster", "routes", "spread", "drain", "copy", "give":
+		return s.routes(w)
 	case "acl":
 		return s.acl(w)
 	default:
@@ -434,6 +436,10 @@ func (s *scenario) read(w words) (string, bool) {
 	case "rules-of":
 		r, _ := e.View().RulesOf(w.name(1))
 		fmt.Fprintf(&b, "%v\n", r)
+	case "table":
+		printTable(&b, e.View().For(w.name(1)))
+	case "may-give":
+		return mayGive(e.View(), Token(w.number("number", 0))), true
 	case "leadership":
 		fmt.Fprintf(&b, "%s term=%d began=%v\n", e.Leadership().Node, e.Leadership().Term, time.Duration(e.Leadership().Began))
 	default:

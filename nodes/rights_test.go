@@ -212,6 +212,34 @@ var attacks = map[protoreflect.Name]attack{
 	"list_history": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/victim"}}}
 	}, forbidden},
+	"get_routes": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRoutes{GetRoutes: &lockstepv1.GetRoutes{}}}
+	}, func(f *lockstepv1.NodeFrame) bool { return f.GetRoutes() != nil && f.GetRoutes().GetTable() == nil }},
+	"get_range": {func(*attacker) *lockstepv1.ClientFrame {
+		m := &lockstepv1.GetRange{Range: &lockstepv1.Range{Prefix: "/victim"}, List: true}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRange{GetRange: m}}
+	}, forbidden},
+	"init_routes": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_InitRoutes{InitRoutes: &lockstepv1.InitRoutes{Header: a.header()}}}
+	}, forbidden},
+	"set_clusters": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetClusters{SetClusters: &lockstepv1.SetClusters{Header: a.header()}}}
+	}, forbidden},
+	"set_routes": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRoutes{SetRoutes: &lockstepv1.SetRoutes{Header: a.header()}}}
+	}, forbidden},
+	"spread": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Spread{Spread: &lockstepv1.Spread{Header: a.header()}}}
+	}, forbidden},
+	"drain": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Drain{Drain: &lockstepv1.Drain{Header: a.header()}}}
+	}, forbidden},
+	"copy_values": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_CopyValues{CopyValues: &lockstepv1.CopyValues{Header: a.header()}}}
+	}, forbidden},
+	"give_range": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GiveRange{GiveRange: &lockstepv1.GiveRange{Header: a.header()}}}
+	}, forbidden},
 	"set_acl": {func(a *attacker) *lockstepv1.ClientFrame {
 		return aclFrame(a.guest, 1, allow("stranger", "/", rights.Admin))
 	}, forbidden},

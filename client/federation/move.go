@@ -108,7 +108,8 @@ func (o *Operator) moveAll(ctx context.Context, moves []routes.Route, opts MoveO
 	s := o.survey(ctx)
 	unsettled := s.failures()
 	for _, prefix := range routes.Routes(moves).Prefixes() {
-		unsettled = cmp.Or(unsettled, o.settle(ctx, s, prefix))
+		failed := o.settle(ctx, s, prefix)
+		unsettled = cmp.Or(unsettled, failed)
 	}
 	if unsettled != nil {
 		opts.report(Step{Err: unsettled}, PhaseUnsettled)

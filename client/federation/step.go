@@ -47,7 +47,7 @@ func (m *move) run(ctx context.Context) error {
 		return err
 	}
 	if m.hasOwnerlessLock() {
-		return &BusyError{m.Step} // a pause would be in vain
+		return &BusyError{m.Step} // no pause would help
 	}
 	if _, err := m.target.breakForeignLocks(ctx, m.Range); err != nil {
 		return err

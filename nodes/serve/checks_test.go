@@ -18,7 +18,19 @@ func whole() []*lockstepv1.ClientFrame {
 	h := &lockstepv1.RequestHeader{Session: 1, Incarnation: 1, Sequence: 1}
 	secret, whatever := make([]byte, minSecret), int64(-1)
 	c := &lockstepv1.Consistency{StaleNs: &whatever}
+	root, clusters := &lockstepv1.Range{Prefix: "/"}, []*lockstepv1.FederatedCluster{{Name: "a", Addresses: []string{"a:1"}}}
 	return []*lockstepv1.ClientFrame{
+		{Body: &lockstepv1.ClientFrame_GetRange{GetRange: &lockstepv1.GetRange{Range: root, After: "/a"}}},
+		{Body: &lockstepv1.ClientFrame_InitRoutes{InitRoutes: &lockstepv1.InitRoutes{Header: h, Federation: "f"}}},
+		{Body: &lockstepv1.ClientFrame_SetClusters{SetClusters: &lockstepv1.SetClusters{Header: h, Federation: "f", Clusters: clusters}}},
+		{Body: &lockstepv1.ClientFrame_SetRoutes{SetRoutes: &lockstepv1.SetRoutes{Header: h, Table: &lockstepv1.RouteTable{
+			Federation: "f", Cluster: "a", Clusters: clusters, Routes: []*lockstepv1.Route{{Range: root, Cluster: "a"}},
+		}}}},
+		{Body: &lockstepv1.ClientFrame_Spread{Spread: &lockstepv1.Spread{Header: h, Path: "/a"}}},
+		{Body: &lockstepv1.ClientFrame_Drain{Drain: &lockstepv1.Drain{Header: h, Range: root, To: "a"}}},
+		{Body: &lockstepv1.ClientFrame_CopyValues{CopyValues: &lockstepv1.CopyValues{
+			Header: h, Range: root, Values: []*lockstepv1.CopiedValue{{Path: "/a", Data: []byte("v"), Version: 1, Principal: "p"}},
+		}}},
 		{Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: &lockstepv1.OpenSession{
 			Secret: secret, TtlNs: int64(10 * time.Second), GraceNs: int64(4 * time.Second), Label: "l",
 		}}},

@@ -7,7 +7,8 @@ import (
 
 // parsed returns the request that a frame is, and what is wrong with it.
 func parsed(f *lockstepv1.ClientFrame, principal string) (q *request, violation string) {
-	q = &request{Caller: &Caller{conn: &conn{key: connKey{principal: principal}}}, id: max(f.GetId(), 1), row: rowOf(f), frame: f}
+	c := &Caller{server: &Server{id: Identity{Cluster: "test"}}, conn: &conn{key: connKey{principal: principal}}}
+	q = &request{Caller: c, id: max(f.GetId(), 1), row: rowOf(f), frame: f}
 	return q, q.parse()
 }
 

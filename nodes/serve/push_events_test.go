@@ -14,7 +14,7 @@ func TestEveryEventIsSentOrToldOtherwise(t *testing.T) {
 	unsent := slices.Concat(
 		[]engine.EventKind{ // the answer to the session's request reports these
 			engine.EventSessionOpened, engine.EventQueued, engine.EventReentered, engine.EventLeftOnce, engine.EventValueSet,
-			engine.EventValueCleared, engine.EventRulesSet, engine.EventACLSet, engine.EventExtended,
+			engine.EventValueCleared, engine.EventRulesSet, engine.EventACLSet, engine.EventRoutesSet, engine.EventExtended,
 		},
 		[]engine.EventKind{engine.EventTTLChanged},                                                   // the answers to heartbeats report it
 		[]engine.EventKind{0, engine.EventLeadershipBegan, engine.EventClosed, engine.EventReopened}, // these concern no session

@@ -21,6 +21,7 @@ func TestEveryEventIsFollowedOrMovesNoDeadline(t *testing.T) {
 		engine.EventQueued, engine.EventWaitEnded, engine.EventGranted, engine.EventReentered, engine.EventLeftOnce,
 		engine.EventConverted, engine.EventExtended, engine.EventRevoking, engine.EventGrantEnded, engine.EventLeftBehind,
 		engine.EventClosed, engine.EventReopened, engine.EventValueSet, engine.EventValueCleared, engine.EventRulesSet, engine.EventACLSet,
+		engine.EventRoutesSet,
 	}
 	for number, name := range lockstepv1.EventKind_name {
 		kind := engine.EventKind(number)

@@ -1,0 +1,64 @@
+package engine
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"lockstep/engine/routes"
+)
+
+// routesOne draws a command of a federation. It gives away busy ranges, too, because a log may contain anything.
+func (w *world) routesOne(t *rapid.T) Command {
+	header, table, last := w.header(t), w.known.Routes(), w.known.LastToken()
+	path := oneOf(t, propPaths, "path")
+	r := routes.Range{Prefix: oneOf(t, []string{routes.Root, namespaceOf(path)}, "prefix")}
+	if table != nil && table.Routes.IsSpread(r.Prefix) {
+		r.First, r.Slots = routes.Slot(path), 1
+	}
+	switch kind := pick(t, 10, "step"); {
+	case table == nil:
+		return &InitRoutes{Request: header, Federation: "f", Cluster: "here"}
+	case len(table.Clusters) == 1:
+		return &SetClusters{Request: header, Federation: "f", Clusters: routes.Clusters{{Name: "there"}}}
+	case kind < 4:
+		return &Drain{Request: header, Range: r, To: "there", For: MaxDrain}
+	case kind < 6:
+		return &GiveRange{Request: header, Number: w.known.Draining().Number}
+	case kind < 7:
+		return &Spread{Request: header, Path: "/a"}
+	case kind < 8:
+		value := oneOf(t, []CopiedValue{{Path: path}, {path, "12345", Version(last + 2), "r"}}, "value")
+		return &CopyValues{Request: header, Range: r, Number: last, Values: []CopiedValue{value}}
+	}
+	back := *table
+	back.Routes = table.Routes.With(routes.Route{Range: r, Cluster: "here", Number: uint64(last + 5)})
+	return &SetRoutes{Request: header, Table: back}
+}
+
+// RefuseGive relies on this.
+func TestProp_IdleRangeDoesNotChangeUnderItsDrain(t *testing.T) {
+	compared := 0
+	rapid.Check(t, func(t *rapid.T) {
+		w := newWorld(smallLimits())
+		w.federated = true
+		for range 200 {
+			before := w.known.View()
+			w.apply(w.entry(t, 1))
+			d := before.Draining()
+			if d.Number == 0 || d.Number != w.known.Draining().Number || before.Summarize(d.Range).Busy > 0 {
+				continue
+			}
+			after := w.known.View().Summarize(d.Range)
+			require.Zero(t, after.Busy)
+			require.Equal(t, before.Summarize(d.Range).Digest, after.Digest)
+			compared++
+		}
+		restored, err := Restore(bytes.NewReader(snapshot(t, w.known)), Config{})
+		require.NoError(t, err)
+		require.Equal(t, w.known.Digest(), restored.Digest())
+	})
+	require.Positive(t, compared)
+}

@@ -1,0 +1,122 @@
+package routes
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+)
+
+func TestSlotIsThatOfRedisCluster(t *testing.T) {
+	const checkValue = 0x31C3 // of CRC-16/XMODEM
+	for _, path := range []string{"/a/123456789", "/b/123456789/items", "/a/x{123456789}y{z}"} {
+		require.EqualValues(t, checkValue/64, Slot(path), path)
+	}
+	for _, path := range []string{"/a/{}{123456789}", "/a/{123456789", "/a/x/{123456789}", "/123456789"} {
+		require.NotEqualValues(t, checkValue/64, Slot(path), path)
+	}
+	require.Zero(t, Slot("/a"))
+}
+
+// paths has some paths in each namespace of drawRoute, and in one more.
+func paths() (all []string) {
+	for _, namespace := range []string{"/a", "/a-b", "/b", "/other"} {
+		all = append(all, namespace)
+		for i := range 24 {
+			all = append(all, fmt.Sprint(namespace, "/", i))
+		}
+	}
+	return all
+}
+
+func drawRoute(t *rapid.T) Route {
+	r := Route{Number: rapid.Uint64Range(0, 9).Draw(t, "number")}
+	r.Cluster = []string{"x", "y"}[r.Number%2]
+	r.Prefix = rapid.SampledFrom([]string{Root, "/a", "/a-b", "/b"}).Draw(t, "prefix")
+	if r.Prefix != Root && rapid.Bool().Draw(t, "spread") {
+		r.First = 64 * rapid.Uint32Range(0, 3).Draw(t, "first")
+		r.Slots = min(64*rapid.Uint32Range(1, 4).Draw(t, "slots"), Slots-r.First)
+	}
+	return r
+}
+
+func drawRoutes(t *rapid.T) Routes {
+	all := Routes{{Range: Range{Prefix: Root}, Cluster: "x"}}
+	for _, r := range rapid.SliceOfN(rapid.Custom(drawRoute), 0, 6).Draw(t, "routes") {
+		all = all.With(r)
+	}
+	return all
+}
+
+func TestProp_WithChangesOnlyItsRange(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		before, route := drawRoutes(t), drawRoute(t)
+		after := before.With(route)
+		require.NoError(t, after.validate())
+		for _, path := range paths() {
+			want := before.Find(path)
+			if before.Contains(route.Range, path) {
+				require.True(t, slices.ContainsFunc(before.In(route.Range), want.sameOwner), path)
+				want = route
+			}
+			require.True(t, want.sameOwner(after.Find(path)), path)
+		}
+	})
+}
+
+func TestProp_MergeTakesTheHigherNumberOfEachPath(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		a, b := drawRoutes(t), drawRoutes(t)
+		merged := a.Merge(b)
+		require.NoError(t, merged.validate())
+		require.Equal(t, merged, b.Merge(a))
+		require.Equal(t, merged, merged.Merge(a).Merge(nil))
+		require.Equal(t, a, Routes(nil).Merge(a))
+		for _, path := range paths() {
+			require.Equal(t, max(a.Find(path).Number, b.Find(path).Number), merged.Find(path).Number, path)
+		}
+	})
+}
+
+func TestProp_ChangeConcernsThePathsThatCameOrWent(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		draw := func() *Table { return &Table{Cluster: "x", Confirmed: true, Routes: drawRoutes(t)} }
+		c := Change{draw(), draw()}
+		for _, prefix := range append(paths(), Root) {
+			want := slices.ContainsFunc(paths(), func(path string) bool {
+				return strings.HasPrefix(path+"/", strings.TrimSuffix(prefix, "/")+"/") && c.Before.Serves(path) != c.After.Serves(path)
+			})
+			require.Equal(t, want, c.Concerns(prefix), prefix)
+		}
+	})
+}
+
+func TestValidateRefusesMalformedTables(t *testing.T) {
+	for name, spoil := range map[string]func(*Table){
+		"no root":           func(t *Table) { t.Routes = t.Routes[1:] },
+		"no routes":         func(t *Table) { t.Routes = nil },
+		"gap":               func(t *Table) { t.Routes[1].Slots-- },
+		"overlap":           func(t *Table) { t.Routes[1].Slots++ },
+		"missing last slot": func(t *Table) { t.Routes[2].Slots-- },
+		"too many slots":    func(t *Table) { t.Routes[2].Slots++ },
+		"out of order":      func(t *Table) { t.Routes = append(t.Routes, t.Routes[0]) },
+		"unknown owner":     func(t *Table) { t.Routes[0].Cluster = "z" },
+		"cluster twice":     func(t *Table) { t.Clusters = append(t.Clusters, t.Clusters[0]) },
+		"high counter":      func(t *Table) { t.Counter = 1 << 53 },
+		"too large": func(t *Table) {
+			for i := range 2000 {
+				t.Routes = append(t.Routes, Route{Range: Range{Prefix: fmt.Sprintf("/b%0500d", i)}, Cluster: "x"})
+			}
+		},
+	} {
+		table := &Table{Federation: "f", Cluster: "x", Confirmed: true, Clusters: Clusters{{Name: "x"}}, Routes: Routes{
+			{Range{Root, 0, 0}, "x", 0}, {Range{"/a", 0, 16}, "x", 1}, {Range{"/a", 16, 240}, "x", 2},
+		}}
+		require.NoError(t, table.Validate())
+		spoil(table)
+		require.Error(t, table.Validate(), name)
+	}
+}

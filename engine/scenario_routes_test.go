@@ -1,0 +1,89 @@
+package engine
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/engine/routes"
+)
+
+// routes parses the commands of a federation. The scenario's own cluster is called "here".
+func (s *scenario) routes(w words) Command {
+	name, number := w.text("federation", "f"), Token(w.number("number", 0))
+	switch w.name(0) {
+	case "require-routes":
+		return &RequireRoutes{Federation: name, Cluster: "here"}
+	case "init-routes":
+		return &InitRoutes{Request: s.header(w), Federation: name, Cluster: "here"}
+	case "cluster":
+		news := routes.Cluster{Name: w.name(2), Epoch: w.number("epoch", 1), Stage: uint32(w.number("stage", 0))}
+		return &SetClusters{Request: s.header(w), Federation: name, Clusters: routes.Clusters{news}}
+	case "routes":
+		return &SetRoutes{Request: s.header(w), Table: s.table(w), Confirm: w.has("confirm")}
+	case "spread":
+		return &Spread{Request: s.header(w), Path: w.name(2)}
+	case "drain":
+		length := w.duration("for", time.Minute)
+		return &Drain{Request: s.header(w), Range: rangeOf(w.name(2)), To: w.text("to", "there"), Number: number, For: length}
+	case "give":
+		return &GiveRange{Request: s.header(w), Number: number}
+	}
+	c := &CopyValues{Request: s.header(w), Range: rangeOf(w.name(2)), Number: number}
+	for _, text := range w.names[3:] {
+		path, data, version := s.triple(text)
+		c.Values = append(c.Values, CopiedValue{Path: path, Data: data, Version: Version(version), Principal: "writer"})
+	}
+	return c
+}
+
+// table parses routes such as /a:there:7, of which the first is for "/". The clusters are those that the engine knows.
+func (s *scenario) table(w words) routes.Table {
+	table := routes.Table{Federation: "f", Cluster: "there", Confirmed: !w.has("unconfirmed"), Counter: w.number("counter", 0)}
+	table.Clusters = s.engine.Routes().Clusters.Merge()
+	if w.has("outdated") {
+		table.Clusters[0].Epoch--
+	}
+	for _, text := range w.names[2:] {
+		if text[0] == '/' {
+			r, owner, number := s.triple(text)
+			table.Routes = table.Routes.With(routes.Route{Range: rangeOf(r), Cluster: owner, Number: number})
+		}
+	}
+	return table
+}
+
+func (s *scenario) triple(text string) (first, second string, third uint64) {
+	parts := strings.Split(text, ":")
+	require.Len(s.t, parts, 3)
+	third, err := strconv.ParseUint(parts[2], 10, 64)
+	require.NoError(s.t, err)
+	return parts[0], parts[1], third
+}
+
+// rangeOf parses /a, or /a@16+8 for 8 slots from slot 16.
+func rangeOf(text string) (r routes.Range) {
+	prefix, slots, _ := strings.Cut(text, "@")
+	_, _ = fmt.Sscanf(slots, "%d+%d", &r.First, &r.Slots)
+	r.Prefix = prefix
+	return r
+}
+
+func printTable(b *strings.Builder, v *FilteredView) {
+	table := v.Routes()
+	fmt.Fprintf(b, "confirmed=%v counter=%d drain=%d\n", table.Confirmed, table.Counter, v.Draining().Number)
+	for _, r := range table.Routes {
+		fmt.Fprintf(b, "%v to %s number=%d\n", r.Range, r.Cluster, r.Number)
+	}
+}
+
+// mayGive prints what the leader says to a GiveRange for a target without values.
+func mayGive(v *View, number Token) string {
+	if refusal := v.RefuseGive(&GiveRange{Number: number}); refusal != nil {
+		return refusal.Detail + "\n"
+	}
+	return "needs the log\n"
+}
