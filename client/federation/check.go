@@ -33,7 +33,7 @@ func (m *move) check(ctx context.Context) error {
 		return refuse(differ, m.From, m.To, "rights or quotas")
 	case !reflect.DeepEqual(source.access.Passwords, target.access.Passwords):
 		return refuse(differ, m.From, m.To, "passwords")
-	case !slices.Equal(source.rules, target.rules):
+	case !slices.EqualFunc(source.rules, target.rules, sameRules):
 		return refuse(differ, m.From, m.To, "rules for "+m.Range.Prefix)
 	case source.Values > target.Values+target.FreeLocks || source.ValueBytes > target.ValueBytes+target.FreeValueBytes:
 		return refuse("%v has %d values of %d bytes, but cluster %s has room for %d values of %d bytes: choose another one, or move less",
@@ -47,8 +47,7 @@ func (m *move) check(ctx context.Context) error {
 // side is what one of the clusters of a move has for its range.
 type side struct {
 	admin.RangeState
-	access *admin.Access
-	rules  []client.Rules
+	settings
 }
 
 func (m *move) inspect(ctx context.Context, c *cluster) (s side, err error) {
@@ -59,11 +58,7 @@ func (m *move) inspect(ctx context.Context, c *cluster) (s side, err error) {
 	if err != nil {
 		return side{}, c.wrap(err)
 	}
-	s.access, err = c.admin.Access(ctx)
-	if err != nil {
-		return side{}, c.wrap(err)
-	}
-	s.rules, err = c.client.ListRules(ctx, "").Collect()
+	s.settings, err = readSettings(ctx, c.client)
 	s.rules = slices.DeleteFunc(s.rules, func(r client.Rules) bool {
 		return r.Path != routes.Root && r.Path != m.Range.Prefix && !m.source.table.Routes.Contains(m.Range, r.Path)
 	})

@@ -76,6 +76,11 @@ type SyncOptions struct {
 	// Clusters names all clusters of the federation. Sync needs it if no cluster is confirmed, because a backup does not know those
 	// that were added later. If one is missing, two clusters may serve one path.
 	Clusters []string
+	// From names a cluster whose rights, quotas, revocations, passwords and rules replace those of all others. If it is empty, only new
+	// and wiped clusters get those of another.
+	From string
+	// Copied, if not nil, is called for each difference that was removed.
+	Copied func(Difference)
 }
 
 // Sync gives all clusters the same table, with the current addresses of their nodes. It finishes interrupted moves, confirms clusters
@@ -88,6 +93,9 @@ func (o *Operator) Sync(ctx context.Context, opts SyncOptions) error {
 		return err
 	}
 	failed := s.failures()
+	if opts.From != "" {
+		failed = errors.Join(failed, o.copyToAll(ctx, s, opts))
+	}
 	if failed == nil {
 		failed = o.noteAddresses(ctx)
 	}
@@ -149,7 +157,7 @@ func (o *Operator) confirm(ctx context.Context, opts SyncOptions) error {
 		return err
 	}
 	merged := merge(all)
-	unconfirmed := slices.DeleteFunc(all, func(c *cluster) bool { return c.table.Confirmed })
+	unconfirmed := slices.DeleteFunc(slices.Clone(all), func(c *cluster) bool { return c.table.Confirmed })
 	switch {
 	case !slices.Equal(names, merged.Clusters.Names()):
 		return refuse("a cluster was added or removed meanwhile: try again")
@@ -159,6 +167,9 @@ func (o *Operator) confirm(ctx context.Context, opts SyncOptions) error {
 	case len(unconfirmed) == len(names) && !slices.Equal(names, slices.Sorted(slices.Values(opts.Clusters))):
 		return refuse("all of %q were restored, and their backups do not know clusters that were added later: "+
 			"run `lockstep routes sync` at such a cluster, or list all clusters with --clusters", names)
+	}
+	if err := o.copyToEmpty(ctx, all, opts); err != nil {
+		return err
 	}
 	for _, c := range unconfirmed {
 		if err := c.admin.SetRoutes(ctx, merged, true /* confirm */); err != nil {

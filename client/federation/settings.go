@@ -1,0 +1,205 @@
+package federation
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/engine/routes"
+)
+
+// settings is what each cluster stores for itself, and all must have alike: rights, quotas, revocations, passwords and rules.
+type settings struct {
+	access *admin.Access
+	rules  []client.Rules
+}
+
+func readSettings(ctx context.Context, c *client.Client) (s settings, err error) {
+	s.access, err = admin.New(c).Access(ctx)
+	if err != nil {
+		return settings{}, err
+	}
+	if !s.access.Operator { // it has got only a part
+		return settings{}, &client.Error{
+			Err: client.ErrNotPermitted, Reason: client.ReasonForbidden, Detail: s.access.Principal + " is not an operator of this cluster",
+		}
+	}
+	s.rules, err = c.ListRules(ctx, "").Collect()
+	s.rules = slices.DeleteFunc(s.rules, func(r client.Rules) bool { return r.Path == "" })
+	return s, err
+}
+
+// sameRules ignores the seeds: one random order is as good as another, and a seed cannot be set back to 0.
+func sameRules(a, b client.Rules) bool {
+	a.Seed = b.Seed
+	return a == b
+}
+
+// differences names the parts in which the settings differ.
+func (s settings) differences(other settings) (parts []string) {
+	note := func(part string, same bool) {
+		if !same {
+			parts = append(parts, part)
+		}
+	}
+	note("rights", slices.Equal(s.access.Rules, other.access.Rules))
+	note("quotas", slices.Equal(s.access.Quotas, other.access.Quotas))
+	note("revoked certificates", reflect.DeepEqual(s.access.Revoked, other.access.Revoked))
+	note("passwords", reflect.DeepEqual(s.access.Passwords, other.access.Passwords))
+	note("rules", slices.EqualFunc(s.rules, other.rules, sameRules))
+	return parts
+}
+
+// Difference says that a cluster treats clients differently from another.
+type Difference struct {
+	Cluster string `json:"cluster"`
+	From    string `json:"from"`
+	// In has some of "rights", "quotas", "revoked certificates", "passwords" and "rules".
+	In []string `json:"in"`
+}
+
+// Differences compares the confirmed clusters that have answered with the first of them. The error names those that it had to leave out.
+func (s *Survey) Differences(ctx context.Context) (all []Difference, failed error) {
+	var first string
+	var wanted settings
+	for _, m := range s.Clusters {
+		if m.Err != nil || !m.Table.Confirmed {
+			continue
+		}
+		have, err := readSettings(ctx, m.Client)
+		if err != nil {
+			failed = errors.Join(failed, &ClusterError{m.Name, err})
+			continue
+		}
+		if first == "" {
+			first, wanted = m.Name, have
+		}
+		if parts := have.differences(wanted); len(parts) > 0 {
+			all = append(all, Difference{Cluster: m.Name, From: first, In: parts})
+		}
+	}
+	return all, failed
+}
+
+// copyToAll gives the settings of the cluster opts.From to all others that have answered.
+func (o *Operator) copyToAll(ctx context.Context, s *Survey, opts SyncOptions) error {
+	sources, err := o.read(ctx, opts.From)
+	if err != nil {
+		return err
+	}
+	if table := sources[0].table; len(table.Routes) == 0 || !table.Confirmed && len(s.Routes) > 0 {
+		return refuse("cluster %s is new, wiped or restored, so its rights may be out of date: copy those of another cluster", opts.From)
+	}
+	var failed error
+	for _, m := range s.Clusters {
+		if m.Err == nil && m.Name != opts.From {
+			failed = errors.Join(failed, o.clusters[m.Name].copySettings(ctx, sources[0], opts))
+		}
+	}
+	return failed
+}
+
+// copyToEmpty gives settings to the clusters that have never had routes. A wiped cluster has no rights, and would let everybody do
+// everything in the ranges of its predecessor. At least one cluster must have routes.
+func (o *Operator) copyToEmpty(ctx context.Context, all []*cluster, opts SyncOptions) error {
+	source := all[slices.IndexFunc(all, func(c *cluster) bool { return len(c.table.Routes) > 0 })]
+	for _, c := range all {
+		if c.table.Confirmed && (!source.table.Confirmed || c.name == o.home.Cluster()) {
+			source = c
+		}
+	}
+	for _, c := range all {
+		if len(c.table.Routes) > 0 {
+			continue
+		}
+		if err := c.copySettings(ctx, source, opts); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *cluster) copySettings(ctx context.Context, source *cluster, opts SyncOptions) error {
+	// In this order, a change that reaches both clusters meanwhile makes SetACL fail, and is not undone.
+	have, err := readSettings(ctx, c.client)
+	if err != nil {
+		return c.wrap(err)
+	}
+	wanted, err := readSettings(ctx, source.client)
+	if err != nil {
+		return source.wrap(err)
+	}
+	parts := have.differences(wanted)
+	if len(parts) == 0 {
+		return nil
+	}
+	if len(wanted.access.Rules) == 0 && len(have.access.Rules) > 0 {
+		return refuse("cluster %s has no rights, so a copy would let everybody do everything in %s: "+
+			"first give both the same rights with `lockstep acl load`", source.name, c.name)
+	}
+	if !reflect.DeepEqual(have.access.ACL, wanted.access.ACL) {
+		// The caller is an operator under this list, also if that revokes its earlier certificates.
+		err = c.admin.SetACL(ctx, wanted.access.ACL, have.access.Version, true /* allowLockout */)
+	}
+	if err == nil {
+		err = c.copyPasswords(ctx, source, have.access.Passwords, wanted.access.Passwords)
+	}
+	if err == nil {
+		err = c.copyRules(ctx, have.rules, wanted.rules)
+	}
+	if err == nil && opts.Copied != nil {
+		opts.Copied(Difference{Cluster: c.name, From: source.name, In: parts})
+	}
+	return c.wrap(err)
+}
+
+func (c *cluster) copyPasswords(ctx context.Context, source *cluster, have, wanted []admin.Password) error {
+	for _, p := range have {
+		if slices.ContainsFunc(wanted, func(other admin.Password) bool { return other.ID == p.ID }) {
+			continue
+		}
+		if _, err := c.admin.RevokePassword(ctx, p.ID); err != nil {
+			return err
+		}
+	}
+	for _, p := range wanted {
+		if slices.ContainsFunc(have, func(other admin.Password) bool { return reflect.DeepEqual(other, p) }) {
+			continue
+		}
+		if err := c.admin.CopyPassword(ctx, source.admin, p.ID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// copyRules needs the rules in the order of their paths, because those of a lock depend on those of its namespace.
+func (c *cluster) copyRules(ctx context.Context, have, wanted []client.Rules) error {
+	for _, r := range wanted {
+		if slices.ContainsFunc(have, func(other client.Rules) bool { return sameRules(other, r) }) {
+			continue
+		}
+		rules := []admin.Rule{admin.RulePolicy(r.Policy), admin.RuleStep(r.Step)}
+		if r.Seed != 0 {
+			rules = append(rules, admin.RuleSeed(r.Seed))
+		}
+		if r.Path == routes.Namespace(r.Path) {
+			rules = append(rules, admin.RuleHierarchy(r.Hierarchy), admin.RuleDeadlocks(r.Deadlocks))
+		}
+		if err := c.admin.SetRules(ctx, r.Path, rules...); err != nil {
+			return err
+		}
+	}
+	for _, r := range have {
+		if slices.ContainsFunc(wanted, func(other client.Rules) bool { return other.Path == r.Path }) {
+			continue
+		}
+		if err := c.admin.SetRules(ctx, r.Path, admin.RuleNone()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
