@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -25,7 +26,10 @@ func certsCommand(stdout io.Writer) *cobra.Command {
 		Short: "Issue, renew and replace the certificates of a cluster",
 		Long: `Creates the certificate authority of a cluster and issues certificates for its nodes and clients.
 Nodes and clients authenticate each other: nobody can connect without a certificate. Do not
-store ca-key.pem on the nodes: anyone who has it can act as any node or client.`,
+store ca-key.pem on the nodes: anyone who has it can act as any node or client.
+
+Clusters that divide their paths (docs/scaling.md) share one authority. Do not run "certs init" for
+a further one: issue its certificates from the first one's directory, with node IDs of their own.`,
 		Example: `  lockstepd certs init --dir pki --cluster orders
   lockstepd certs node n1 --authority pki --dir n1 --host 10.0.0.1
   lockstepd certs client operator --authority pki --dir client
@@ -92,7 +96,7 @@ func certsNode(stdout io.Writer) *cobra.Command {
 }
 
 func certsClient(stdout io.Writer) *cobra.Command {
-	var authority, dir string
+	var authority, dir, named string
 	var endpoints []string
 	var valid time.Duration
 	cmd := &cobra.Command{
@@ -117,6 +121,10 @@ client.yaml. Then the output directory has everything that a client's machine ne
 			if err != nil {
 				return certError(err)
 			}
+			cluster = cmp.Or(named, cluster)
+			if err := settings.CheckCluster(cluster); err != nil && named != "" {
+				return usagef("certs client: --cluster: %w", err)
+			}
 			if err := pki.IssueClient(a, dir, args[0], certs.Validity{Now: time.Now(), For: valid}); err != nil {
 				return certError(err)
 			}
@@ -135,6 +143,7 @@ client.yaml. Then the output directory has everything that a client's machine ne
 	}
 	leafFlags(cmd, &authority, &dir, &valid)
 	cmd.Flags().StringSliceVar(&endpoints, "endpoints", nil, "comma-separated addresses of nodes, for client.yaml")
+	cmd.Flags().StringVar(&named, "cluster", "", "name of the cluster at these endpoints (default: that of the authority)")
 	return cmd
 }
 

@@ -41,7 +41,10 @@ The command also serves the HTTP API on 127.0.0.1 without TLS and without creden
 that address to DIR/client/http. Every user of this machine is an operator there.
 
 With --redis, the first node serves Redis lock clients at that address, with and without TLS, and
-the others at the next free ports. Clients need no password there, unless you add --redis-login.`,
+the others at the next free ports. Clients need no password there, unless you add --redis-login.
+
+With --clusters, several clusters divide the paths, as docs/scaling.md describes. The first one owns
+all of them until you move some. The others are called b, c and so on, and are in DIR/b and DIR/c.`,
 		Example: `  lockstepd dev
   lockstepd dev --data /tmp/play --nodes 5
   lockstepd dev --redis 127.0.0.1:6379`,
@@ -49,6 +52,9 @@ the others at the next free ports. Clients need no password there, unless you ad
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("nodes") && (cfg.Nodes < 1 || cfg.Nodes > launch.MaxNodes) {
 				return usagef("dev: --nodes %d: want 1 to %d", cfg.Nodes, launch.MaxNodes)
+			}
+			if cmd.Flags().Changed("clusters") && (cfg.Clusters < 1 || cfg.Clusters > dev.MaxClusters) {
+				return usagef("dev: --clusters %d: want 1 to %d", cfg.Clusters, dev.MaxClusters)
 			}
 			if cfg.RedisLogin && !cfg.Redis.IsValid() {
 				return usagef("dev: --redis-login needs a Redis port: add --redis 127.0.0.1:6379")
@@ -60,6 +66,7 @@ the others at the next free ports. Clients need no password there, unless you ad
 	cmd.Flags().StringVar(&cfg.Data, "data", cmp.Or(os.Getenv(client.EnvData), client.DefaultDataDir),
 		"directory for all files of the cluster ($LOCKSTEP_DATA)")
 	cmd.Flags().IntVar(&cfg.Nodes, "nodes", 0, "number of nodes of a new cluster, 1 to 9 (default 3)")
+	cmd.Flags().IntVar(&cfg.Clusters, "clusters", 0, "number of clusters, 1 to 8 (default: those that exist, or 1)")
 	cmd.Flags().Uint16Var(&cfg.HTTPPort, "http-port", dev.DefaultHTTPPort, "port of the HTTP API without TLS; 0: none")
 	cmd.Flags().Func("redis", "loopback `address` of the first node's Redis port; port 0: any (default none)", func(text string) error {
 		cfg.Redis, _ = netip.ParseAddrPort(strings.Replace(text, "localhost:", "127.0.0.1:", 1)) // the zero address is not on loopback

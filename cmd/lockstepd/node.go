@@ -190,6 +190,7 @@ func nodeConfig(s *settings.Settings) nodes.Config {
 	cfg.Config = s.Raft
 	cfg.Node = s.Node
 	cfg.Cluster = s.Cluster
+	cfg.Federation = s.Federation
 	cfg.Version = version.Agent("lockstepd")
 	cfg.Listen = s.Listen
 	cfg.Address = s.AdvertiseAddress()

@@ -147,6 +147,12 @@ What to do next:
   3. Add each of them:  lockstep members add NODE ADDRESS
      and start it with its empty data directory.
 `, s.Cluster, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.Kept.Explain(promised), configFlag(file))
+	if err == nil && (s.Federation != "" || have.Engine.Routes() != nil) {
+		_, err = fmt.Fprint(out, `
+The cluster belongs to a federation, and SERVES NO PATH until you confirm its routes. After step 1,
+and again after step 3 for the new addresses:  lockstep routes sync
+`)
+	}
 	return err
 }
 

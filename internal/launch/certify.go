@@ -26,12 +26,12 @@ const renewBefore = 60 * 24 * time.Hour
 // clients. It renews those that expire soon.
 func (l Layout) certify(p *Plan) error {
 	now := system.Clocks().Wall()
-	if missing(filepath.Join(l.pki(), pki.CAFile)) {
-		if err := pki.Init(l.pki(), p.Cluster, certs.Validity{Now: now, For: pki.AuthorityValidity}); err != nil {
+	if missing(filepath.Join(l.PKI(), pki.CAFile)) {
+		if err := pki.Init(l.PKI(), p.Cluster, certs.Validity{Now: now, For: pki.AuthorityValidity}); err != nil {
 			return fmt.Errorf("create the certificate authority: %w", err)
 		}
 	}
-	authority, err := pki.Authority(l.pki())
+	authority, err := pki.Authority(l.PKI())
 	if err != nil {
 		return err
 	}

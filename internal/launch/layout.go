@@ -2,6 +2,7 @@ package launch
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,7 +14,7 @@ import (
 )
 
 const (
-	// Cluster is the name of every development cluster.
+	// Cluster is the default name of a development cluster.
 	Cluster = "dev"
 	// MaxNodes bounds a development cluster.
 	MaxNodes = 9
@@ -39,11 +40,19 @@ type Plan struct {
 const planVersion = 1
 
 // Layout has the paths of the files in the data directory.
-type Layout struct{ Root string }
+type Layout struct {
+	Root string
+	// Name is the name of a new cluster, and the beginning of the names of its nodes. If it is empty, they are Cluster, and n1, n2 and so on.
+	Name string
+	// Authority is the PKI of another cluster, or empty if this one has its own.
+	Authority string
+}
 
 func (l Layout) planFile() string { return filepath.Join(l.Root, "dev.json") }
 func (l Layout) lockFile() string { return filepath.Join(l.Root, "dev.lock") }
-func (l Layout) pki() string      { return filepath.Join(l.Root, "pki") }
+
+// PKI returns the directory of the certificate authority.
+func (l Layout) PKI() string { return cmp.Or(l.Authority, filepath.Join(l.Root, "pki")) }
 
 // NodeDir returns the directory of one node.
 func (l Layout) NodeDir(node string) string { return filepath.Join(l.Root, node) }
@@ -54,6 +63,11 @@ func (l Layout) Config(node string) string { return filepath.Join(l.NodeDir(node
 // Serve returns the arguments with which lockstepd runs a node. The flags override its configuration.
 func (l Layout) Serve(node string, flags ...string) []string {
 	return append([]string{"serve", "--config", l.Config(node)}, flags...)
+}
+
+// FederationFlags returns the flags for Serve with which a node's cluster belongs to a federation.
+func FederationFlags(name string) []string {
+	return []string{"--federation=" + name, "--form-first-token=0"}
 }
 
 // Data returns the data directory of one node.

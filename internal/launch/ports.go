@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"slices"
@@ -23,7 +24,7 @@ const maxTries = 1000
 const localhost = "127.0.0.1"
 
 // pick returns the plan of a new cluster of n nodes.
-func pick(n int, from Ports) (*Plan, error) {
+func (l Layout) pick(n int, from Ports) (*Plan, error) {
 	listen, err := freeAddresses(n, localhost, from.Listen, nil)
 	if err != nil {
 		return nil, err
@@ -32,9 +33,9 @@ func pick(n int, from Ports) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Plan{Cluster: Cluster}
+	p := &Plan{Cluster: cmp.Or(l.Name, Cluster)}
 	for i := range n {
-		p.Members = append(p.Members, Member{Node: "n" + strconv.Itoa(i+1), Address: listen[i], Admin: admin[i]})
+		p.Members = append(p.Members, Member{Node: cmp.Or(l.Name, "n") + strconv.Itoa(i+1), Address: listen[i], Admin: admin[i]})
 	}
 	return p, nil
 }

@@ -20,7 +20,7 @@ func (l Layout) Prepare(nodes int, from Ports) (*Plan, error) {
 	switch {
 	case err != nil:
 	case plan == nil:
-		plan, err = pick(cmp.Or(nodes, 3), from)
+		plan, err = l.pick(cmp.Or(nodes, 3), from)
 	case nodes != 0 && nodes != len(plan.Members):
 		err = fmt.Errorf("%w: %s has a cluster of %d nodes, not %d: leave --nodes out, or start a new cluster with another --data",
 			ErrPlan, l.Root, len(plan.Members), nodes)

@@ -16,20 +16,21 @@ import (
 
 // Settings is the configuration of one node. options.go documents every field.
 type Settings struct {
-	Node      string
-	Cluster   string
-	Listen    string
-	Advertise string
-	Transport transport.Name
-	Data      string
-	Members   map[string]string
-	Operators []string
-	TLS       TLS
-	HTTP      struct{ Origins []string }
-	Redis     Redis
-	Admin     Admin
-	Alerts    struct{ Ignore []string }
-	Log       struct {
+	Node       string
+	Cluster    string
+	Federation string
+	Listen     string
+	Advertise  string
+	Transport  transport.Name
+	Data       string
+	Members    map[string]string
+	Operators  []string
+	TLS        TLS
+	HTTP       struct{ Origins []string }
+	Redis      Redis
+	Admin      Admin
+	Alerts     struct{ Ignore []string }
+	Log        struct {
 		Level  slog.Level
 		Format string
 	}

@@ -42,6 +42,9 @@ func CheckID(id string) error { return checkName(id, "node ID") }
 // CheckCluster returns an error if cluster is not a valid cluster name.
 func CheckCluster(cluster string) error { return checkName(cluster, "cluster name") }
 
+// CheckFederation returns an error if federation is not a valid name of a federation.
+func CheckFederation(federation string) error { return checkName(federation, "federation name") }
+
 func checkName(text, what string) error {
 	if !name.MatchString(text) {
 		return fmt.Errorf("%q is not a %s: use lowercase letters, digits and dashes, at most 59", text, what)
@@ -123,6 +126,11 @@ func (c *checker) names() {
 		c.verdict("node", CheckID(l.Node))
 	}
 	c.verdict("cluster", CheckCluster(l.Cluster))
+	if l.Federation != "" {
+		c.verdict("federation", CheckFederation(l.Federation))
+		c.check("form.first-token", l.Form.FirstToken == 0,
+			"a federation tells a wiped cluster from its predecessor by a first token from the clock: remove this option")
+	}
 }
 
 // samePort reports whether two addresses cannot both be listened on.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/internal/launch"
 	"lockstep/internal/procgroup"
 )
 
@@ -24,7 +25,8 @@ const (
 
 // child is a supervised node process.
 type child struct {
-	name string
+	name   string
+	layout launch.Layout
 	// path and args are its command line.
 	path string
 	args []string

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -36,6 +37,8 @@ type Config struct {
 	// Nodes is the size of a new cluster, 1 to launch.MaxNodes. 0 means the size of the existing cluster,
 	// or three for a new one.
 	Nodes int
+	// Clusters is the number of clusters, 1 to MaxClusters. Several form a federation. 0 means those that exist, or one.
+	Clusters int
 	// Ports are the first ports that a new cluster tries.
 	Ports launch.Ports
 	// HTTPPort is the port of the HTTP API without TLS, or 0 for none.
@@ -80,14 +83,14 @@ func Run(ctx context.Context, hurry <-chan struct{}, cfg Config, deps Deps) erro
 		return err
 	}
 	defer lock.Close()
-	plan, err := layout.Prepare(cfg.Nodes, cfg.Ports)
+	sites, err := prepare(layout, cfg)
 	if err != nil {
 		return err
 	}
-	c := newCluster(layout, plan, cfg, deps)
+	c := newCluster(sites, cfg, deps)
 	if cfg.HTTPPort != 0 {
 		var plain io.Closer
-		c.api, plain, err = servePlain(layout, plan, cfg.HTTPPort)
+		c.api, plain, err = servePlain(layout, c.plan, cfg.HTTPPort)
 		if err != nil {
 			return err
 		}
@@ -116,23 +119,34 @@ type cluster struct {
 	api string
 	// anonymous is the principal of Redis clients without credentials, or "".
 	anonymous string
+	// others has the further clusters of a federation. Their nodes follow those of the first in children.
+	others []site
 }
 
-func newCluster(layout launch.Layout, plan *launch.Plan, cfg Config, deps Deps) *cluster {
-	c := &cluster{layout: layout, plan: plan, deps: deps, verbose: cfg.Verbose}
-	for i, m := range plan.Members {
+func newCluster(sites []site, cfg Config, deps Deps) *cluster {
+	c := &cluster{layout: sites[0].layout, plan: sites[0].plan, others: sites[1:], deps: deps, verbose: cfg.Verbose}
+	if len(sites) > 1 {
+		c.deps.Serve = slices.Concat(deps.Serve, launch.FederationFlags(federationName))
+	}
+	for _, s := range sites {
+		c.addChildren(s, cfg.Color)
+	}
+	return c
+}
+
+func (c *cluster) addChildren(s site, color bool) {
+	for _, m := range s.plan.Members {
 		prefix := m.Node + " | "
-		if cfg.Color {
-			prefix = fmt.Sprintf("\x1b[%dm%s |\x1b[0m ", 36-i%6, m.Node)
+		if color {
+			prefix = fmt.Sprintf("\x1b[%dm%s |\x1b[0m ", 36-len(c.children)%6, m.Node)
 		}
 		c.children = append(c.children, &child{
-			name: m.Node, path: deps.Program,
-			args:   layout.Serve(m.Node, deps.Serve...),
-			output: &prefixer{mu: &c.out, w: deps.Out, prefix: []byte(prefix)},
+			name: m.Node, path: c.deps.Program, layout: s.layout,
+			args:   s.layout.Serve(m.Node, c.deps.Serve...),
+			output: &prefixer{mu: &c.out, w: c.deps.Out, prefix: []byte(prefix)},
 			say:    c.say,
 		})
 	}
-	return c
 }
 
 // say prints a message between the nodes' lines.
@@ -144,12 +158,12 @@ func (c *cluster) say(format string, args ...any) {
 
 // keep keeps a node running. If it gives the node up, it records the reason for `lockstep status`.
 func (c *cluster) keep(ctx context.Context, node *child) error {
-	if err := c.layout.SetDown(node.name, ""); err != nil {
+	if err := node.layout.SetDown(node.name, ""); err != nil {
 		c.say("%v", err)
 	}
 	given := node.supervise(ctx)
 	if given != nil {
-		if err := c.layout.SetDown(node.name, given.Error()); err != nil {
+		if err := node.layout.SetDown(node.name, given.Error()); err != nil {
 			c.say("%v", err)
 		}
 	}
@@ -226,22 +240,36 @@ func (c *cluster) announce(ctx context.Context) {
 		switch {
 		case ctx.Err() != nil:
 			return
-		case health.Leader != "" && health.Answering >= len(c.children)-int(c.given.Load()):
+		case health.Leader != "" && health.Answering >= len(c.plan.Members)-int(c.given.Load()):
+			if len(c.others) > 0 {
+				if err := federate(ctx, c.sites()); err != nil {
+					c.say("The clusters could not be joined: %v. See `lockstep routes`.", err)
+					return
+				}
+			}
 			c.say("%s", c.banner(health, time.Since(began)))
 			return
 		case !told && time.Since(began) > healthTimeout:
 			told = true
 			c.say("The cluster is not healthy after %v: %d of %d nodes answer, the leader is %q. See the nodes' log lines above.",
-				healthTimeout, health.Answering, len(c.children), health.Leader)
+				healthTimeout, health.Answering, len(c.plan.Members), health.Leader)
 		}
 	}
+}
+
+// members returns the nodes of all clusters, in the order of children.
+func (c *cluster) members() (all []launch.Member) {
+	for _, s := range c.sites() {
+		all = append(all, s.plan.Members...)
+	}
+	return all
 }
 
 // banner describes the healthy cluster and suggests first commands.
 func (c *cluster) banner(h Health, took time.Duration) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nThe cluster is healthy after %.1f s. Its nodes:\n", took.Seconds())
-	for _, m := range c.plan.Members {
+	for _, m := range c.members() {
 		more := ""
 		if m.Redis != "" {
 			more = "  redis://" + m.Redis
@@ -272,5 +300,5 @@ func (c *cluster) banner(h Health, took time.Duration) string {
 	if c.api != "" {
 		fmt.Fprintf(&b, "The page is at %s/ and has something to show while this runs:\n  %s demo%s\n", c.api, lockstep, where)
 	}
-	return b.String() + "Ctrl-C stops the cluster.\n"
+	return b.String() + c.tryRoutes(lockstep, where) + "Ctrl-C stops the cluster.\n"
 }

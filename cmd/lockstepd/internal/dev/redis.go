@@ -5,20 +5,27 @@ package dev
 import (
 	"fmt"
 	"net"
+	"net/netip"
 
 	"lockstep/internal/launch"
 )
 
 // openRedis gives each node a Redis port. It uses flags and not the nodes' files, so that the next start has none unless it asks.
 func (c *cluster) openRedis(cfg Config) error {
-	if err := c.layout.PickRedis(c.plan, cfg.Redis); err != nil {
-		return err
+	first := cfg.Redis
+	for _, s := range c.sites() {
+		if err := s.layout.PickRedis(s.plan, first); err != nil {
+			return err
+		}
+		if first.Port() != 0 {
+			first = netip.AddrPortFrom(first.Addr(), first.Port()+portStep)
+		}
 	}
 	if !cfg.RedisLogin {
 		c.anonymous = launch.Principal
 	}
 	for i, node := range c.children {
-		node.args = append(node.args, launch.RedisFlags(c.plan.Members[i].Redis, c.anonymous)...)
+		node.args = append(node.args, launch.RedisFlags(c.members()[i].Redis, c.anonymous)...)
 	}
 	return nil
 }

@@ -1,0 +1,121 @@
+//go:build unix
+
+package dev
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/federation"
+	"lockstep/engine/routes"
+	"lockstep/internal/launch"
+	"lockstep/internal/version"
+)
+
+const (
+	// MaxClusters bounds Config.Clusters.
+	MaxClusters = 8
+	// federationName is the name of every development federation.
+	federationName = "dev"
+	// portStep is the distance between the ports of two clusters.
+	portStep = 100
+)
+
+// site is one cluster with its files.
+type site struct {
+	layout launch.Layout
+	plan   *launch.Plan
+}
+
+// prepare lays out all clusters. The first has the data directory itself, and the others have the folders b, c and so on.
+func prepare(first launch.Layout, cfg Config) (sites []site, err error) {
+	if cfg.Clusters > 1 {
+		first.Name = "a"
+	}
+	layouts := []launch.Layout{first}
+	for i := 1; i < MaxClusters; i++ {
+		name := string(rune('a' + i))
+		layout := launch.Layout{Root: filepath.Join(first.Root, name), Name: name, Authority: first.PKI()}
+		plan, err := layout.Plan()
+		if err != nil {
+			return nil, err
+		}
+		if plan != nil || i < cfg.Clusters {
+			layouts = append(layouts, layout)
+		}
+	}
+	if cfg.Clusters != 0 && cfg.Clusters < len(layouts) {
+		return nil, fmt.Errorf("%w: %s has %d clusters, not %d: leave --clusters out, or start new ones with another --data",
+			launch.ErrPlan, first.Root, len(layouts), cfg.Clusters)
+	}
+	for i, layout := range layouts {
+		plan, err := layout.Prepare(cfg.Nodes, launch.Ports{Listen: cfg.Ports.Listen + i*portStep, Admin: cfg.Ports.Admin + i*portStep})
+		if err != nil {
+			return nil, err
+		}
+		cfg.Nodes = len(plan.Members)
+		sites = append(sites, site{layout, plan})
+	}
+	return sites, nil
+}
+
+// sites returns all clusters.
+func (c *cluster) sites() []site { return append([]site{{c.layout, c.plan}}, c.others...) }
+
+// federate adds the new clusters to the federation, and forms that if all are new. It leaves restored clusters to the user.
+func federate(ctx context.Context, sites []site) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	var clients []*client.Client
+	var tables []*routes.Table
+	for _, s := range sites {
+		c, err := client.Open(ctx, client.WithDataDir(s.layout.Root), client.WithCluster(s.plan.Cluster),
+			client.WithAgent(version.Agent("lockstepd-dev")))
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		table, _, err := admin.New(c).Routes(ctx)
+		if err != nil {
+			return err
+		}
+		clients, tables = append(clients, c), append(tables, table)
+	}
+	hasRoutes := func(t *routes.Table) bool { return t != nil && len(t.Routes) > 0 }
+	home := max(0, slices.IndexFunc(tables, hasRoutes))
+	o := federation.New(clients[home])
+	defer o.Close()
+	if !hasRoutes(tables[home]) {
+		if err := o.Init(ctx, federationName); err != nil {
+			return err
+		}
+	}
+	var failed error
+	for i, s := range sites {
+		if i != home && !hasRoutes(tables[i]) {
+			_, err := o.Add(ctx, s.plan.Addresses(), federation.SyncOptions{})
+			failed = errors.Join(failed, err)
+		}
+	}
+	return failed
+}
+
+// tryRoutes returns the banner's lines for the other clusters, if there are any.
+func (c *cluster) tryRoutes(lockstep, where string) (lines string) {
+	if len(c.others) == 0 {
+		return ""
+	}
+	var names []string
+	for _, s := range c.sites() {
+		names = append(names, s.plan.Cluster)
+	}
+	return fmt.Sprintf("The clusters %[1]s divide the paths, as docs/scaling.md explains:\n"+
+		"  %[2]s routes move /demo --to %[4]s%[3]s\n  %[2]s routes%[3]s\n", strings.Join(names, ", "), lockstep, where, names[1])
+}
