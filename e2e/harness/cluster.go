@@ -3,13 +3,13 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,6 +49,9 @@ type Options struct {
 	Redis bool
 	// Serve has additional arguments for each node.
 	Serve []string
+	// Name is as in launch.Layout. Beside, if not nil, is the cluster whose authority this one shares.
+	Name   string
+	Beside *Cluster
 	// Before, if not nil, is called before the nodes start.
 	Before func(*Cluster)
 }
@@ -88,7 +91,8 @@ type Node struct {
 func StartCluster(t testing.TB, o Options) *Cluster {
 	t.Helper()
 	c := &Cluster{Data: t.TempDir(), options: o}
-	_, plan := Prepare(t, c.Data, o.Nodes)
+	plan, err := c.Layout().Prepare(o.Nodes, Ports())
+	require.NoError(t, err)
 	if o.Redis {
 		require.NoError(t, c.Layout().PickRedis(plan, netip.MustParseAddrPort("127.0.0.1:0")))
 	}
@@ -136,7 +140,13 @@ func Prepare(t testing.TB, dir string, nodes int) (launch.Layout, *launch.Plan) 
 }
 
 // Layout says where the files of the cluster are.
-func (c *Cluster) Layout() launch.Layout { return launch.Layout{Root: c.Data} }
+func (c *Cluster) Layout() launch.Layout {
+	layout := launch.Layout{Root: c.Data, Name: c.options.Name}
+	if c.options.Beside != nil {
+		layout.Authority = c.options.Beside.Layout().PKI()
+	}
+	return layout
+}
 
 // Credentials returns the credentials of the cluster's clients.
 func (c *Cluster) Credentials() (*certs.Credentials, error) { return c.Layout().Credentials() }
@@ -145,10 +155,10 @@ func (c *Cluster) Credentials() (*certs.Credentials, error) { return c.Layout().
 // node.
 func (c *Cluster) Spare(t testing.TB) *Node {
 	t.Helper()
-	n := &Node{Name: fmt.Sprintf("n%d", len(c.Nodes)+1), Address: FreeAddress(t)}
+	n := &Node{Name: fmt.Sprintf("%s%d", cmp.Or(c.options.Name, "n"), len(c.Nodes)+1), Address: FreeAddress(t)}
 	n.args = c.Layout().Serve(n.Name, c.options.Serve...)
 	p := Start(t, Command{Path: Binary(t, "lockstepd"), Args: []string{
-		"certs", "node", n.Name, "--authority", filepath.Join(c.Data, "pki"), "--dir", c.Layout().NodeDir(n.Name), "--host", "127.0.0.1",
+		"certs", "node", n.Name, "--authority", c.Layout().PKI(), "--dir", c.Layout().NodeDir(n.Name), "--host", "127.0.0.1",
 	}})
 	require.Zero(t, p.Wait(t), p.Output())
 	require.NoError(t, os.WriteFile(c.Layout().Config(n.Name), fmt.Appendf(nil,

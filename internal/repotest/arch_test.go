@@ -53,7 +53,11 @@ var rules = []rule{
 	{"internal/pki", []string{"internal/configfile", "transport/certs"}, "it keeps certificates in files"},
 	{"internal/launch", []string{"internal/pki", "internal/configfile", "transport/..."}, "it lays out a cluster, and starts nothing"},
 	{"internal/access", []string{"client/...", "engine/..."}, "it edits access control lists, and prints nothing"},
-	{"internal/render", []string{"api/...", "client/...", "engine", "internal/...", "nodes/backup"}, "it prints, and runs no command"},
+	{
+		"internal/render",
+		[]string{"api/...", "client/...", "engine", "engine/routes", "internal/...", "nodes/backup"},
+		"it prints, and runs no command",
+	},
 	{"internal/backups", []string{"api/...", "nodes/backup", "nodes/disk"}, "it keeps backups in files, and reaches no cluster"},
 	{"internal/manual", []string{}, "it writes the manual of any command"},
 	{"internal/quote", []string{}, "it escapes any string"},

@@ -210,6 +210,11 @@ data directory. Then name the highest token that any resource has seen with --ab
 			return cli.Usagef("lockstep backup restore: %s is a backup of cluster %q, and %s names cluster %q: correct one of them, or add --rename",
 				saved.File, h.Cluster, f.config, s.Cluster)
 		}
+		table := state.Engine.Routes()
+		if table != nil && table.Cluster != s.Cluster {
+			return cli.Usagef("lockstep backup restore: cluster %s belongs to federation %s, and would serve no path under another name: "+
+				"restore it as %[1]s", table.Cluster, table.Federation)
+		}
 		members, err := f.membersOf(s, h)
 		if err != nil {
 			return err
@@ -229,6 +234,14 @@ data directory. Then name the highest token that any resource has seen with --ab
 			return directoryError(err)
 		}
 		time.Sleep(time.Second) // another restore of this backup must get tokens of its own: see epoch.Next
+		switch {
+		case table != nil:
+			defer out.Notef("the cluster belongs to federation %s, and SERVES NO PATH until you confirm its routes. When it runs: "+
+				"lockstep routes sync --from CLUSTER, with a cluster that was not restored; see docs/scaling.md", table.Federation)
+		case s.Federation != "":
+			defer out.Notef("the backup is older than federation %s, and the cluster SERVES NO PATH until you confirm its routes. When it runs: "+
+				"lockstep routes add %s, at another cluster; see docs/scaling.md", s.Federation, s.AdvertiseAddress())
+		}
 		if *format != render.Table {
 			return render.Document(out.Stdout, *format, struct {
 				epoch.Begun

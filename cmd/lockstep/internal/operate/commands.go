@@ -14,6 +14,7 @@ func Commands(conn *cli.Connector, out cli.Output) []*cobra.Command {
 		policyCommand(conn, out),
 		aclCommand(conn, out),
 		passwordsCommand(conn, out),
+		routesCommand(conn, out),
 		backupCommand(conn, out),
 		reportCommand(conn, out),
 		benchCommand(conn, out),
