@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lockstep/engine"
+	"lockstep/engine/routes"
 	"lockstep/internal/probe"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/share"
@@ -36,6 +37,9 @@ type Hub struct {
 	// node may have missed events.
 	after   [marks]uint64
 	unknown uint64
+	// routes is the cluster's table, or nil. rerouted is the number after that of the last event that has changed it.
+	routes   *routes.Table
+	rerouted uint64
 	// changed is closed when an event is added. It is nil if no goroutine waits.
 	changed chan struct{}
 	stats   Stats
@@ -120,6 +124,7 @@ func (h *Hub) Restored(e *engine.Engine) {
 	h.head = endOf(e.Index())
 	h.forgotten = h.head
 	h.signal()
+	h.routes = e.Routes()
 }
 
 // endOf returns the position after all events of an entry.
@@ -150,6 +155,9 @@ func (h *Hub) add(e *engine.Event) {
 	h.next++
 	marksOf(e.Path, func(m uint16) { h.after[m] = h.next })
 	h.bytes += size
+	if e.Routes != nil {
+		h.routes, h.rerouted = e.Routes.After, h.next
+	}
 }
 
 func (h *Hub) drop() {
@@ -165,7 +173,7 @@ func (h *Hub) chunk(number uint64) uint64 { return number / chunkEvents % uint64
 func (h *Hub) at(number uint64) *engine.Event { return &h.ring[h.chunk(number)][number%chunkEvents] }
 
 func sizeOf(e *engine.Event) int {
-	return eventBytes + len(e.Path) + len(e.Name) + valueBytes(e.Value) + e.Source.Bytes()
+	return eventBytes + len(e.Path) + len(e.Name) + valueBytes(e.Value) + e.Source.Bytes() + routesBytes(e.Routes)
 }
 
 func valueBytes(v *engine.Value) int {
@@ -223,11 +231,11 @@ func (h *Hub) Read(from uint64, buffer []engine.Event) (events []engine.Event, n
 }
 
 // Skip returns the next event number and the hub's head if no event from number from on is at or below a prefix with one of
-// these marks, whether or not the events are still kept. Otherwise it returns false.
+// these marks or changes the routes, whether or not the events are still kept. Otherwise it returns false.
 func (h *Hub) Skip(from uint64, prefixes []uint16) (next uint64, through engine.Position, nothing bool) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	if from < h.unknown || slices.ContainsFunc(prefixes, func(m uint16) bool { return h.after[m] > from }) {
+	if from < max(h.unknown, h.rerouted) || slices.ContainsFunc(prefixes, func(m uint16) bool { return h.after[m] > from }) {
 		return 0, engine.Position{}, false
 	}
 	return h.next, h.head, true

@@ -11,6 +11,8 @@ const (
 	eventBytes = 192
 	// valueRecord is the size of a value in memory, without its data.
 	valueRecord = 64
+	// routeRecord is about the size of a route or a cluster of a table in memory.
+	routeRecord = 80
 	// readEvents is how many events are copied from the history at once.
 	readEvents = 512
 	// maxDeliveries is how many times a stream gives an event to a watch before it writes. This keeps a slice of work below a

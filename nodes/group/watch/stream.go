@@ -13,6 +13,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/engine/rights"
+	"lockstep/engine/routes"
 	"lockstep/transport"
 )
 
@@ -149,6 +150,8 @@ type watch struct {
 	// told is the position up to which the watcher knows every event.
 	told    engine.Position
 	pending []*lockstepv1.Event
+	// routes is the table of the cluster as of the last event examined, or nil.
+	routes *routes.Table
 }
 
 func newPump(h *Hub, deps Deps, dst Stream) *pump {
@@ -238,7 +241,7 @@ func (p *pump) advance() error {
 	}
 	p.refreshRights() // after reading: the events may have followed a change of the rights
 	for i, given := 0, 0; i < len(events); i++ {
-		if given >= maxDeliveries {
+		if given >= maxDeliveries || i > 0 && events[i].Routes != nil { // a watch gets its earlier events before a move ends it
 			next, through = p.cursor+uint64(i), events[i-1].Position
 			break
 		}
@@ -268,6 +271,9 @@ func (p *pump) skip() (next uint64, through engine.Position, nothing bool) {
 
 // distribute gives an event to every watch that covers it, and returns their number.
 func (p *pump) distribute(number uint64, e *engine.Event) (given int) {
+	if e.Routes != nil {
+		p.reroute(number, e)
+	}
 	if !visible(p.of, e) {
 		return 0
 	}

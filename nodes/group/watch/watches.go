@@ -83,9 +83,14 @@ func (p *pump) begin(request *lockstepv1.StartWatch) bool {
 		p.ended(w.id, lockstepv1.WatchEnded_REASON_HISTORY_GONE, err.Error())
 		return false
 	}
+	w.routes = p.hub.routesBefore(w.from)
+	if !w.served() {
+		p.refuseForeign(w)
+		return false
+	}
 	w.told = w.after
 	p.send(&lockstepv1.WatchFrame{Watch: w.id, Body: &lockstepv1.WatchFrame_Started{
-		Started: &lockstepv1.WatchStarted{Position: wire.Position(w.after)},
+		Started: &lockstepv1.WatchStarted{Position: wire.Position(w.after), Routes: p.partialRoutes(w)},
 	}})
 	if listing != nil && p.list(w, listing) != nil {
 		return false // the stream has failed; the next write returns the error
@@ -179,6 +184,7 @@ func (p *pump) list(w *watch, view *engine.FilteredView) error {
 
 func (p *pump) newList(w *watch, now engine.LogTime) *lockstepv1.LockList {
 	info := &lockstepv1.ReadInfo{Node: p.deps.Node, Position: wire.Position(w.after), AgeNs: -1, NowNs: uint64(now)}
+	info.Routes = p.partialRoutes(w)
 	for _, m := range p.hub.marks() {
 		info.Clocks = append(info.Clocks, wire.ClockMark(m.From, m.At))
 	}
@@ -203,6 +209,11 @@ func (p *pump) join(w *watch) bool {
 		}
 		p.refreshRights()
 		for i := range events {
+			if events[i].Routes != nil && !w.reroute(&events[i]) {
+				p.sendTouched(events[max(i-1, 0)].Position)
+				p.moved(w)
+				return false
+			}
 			if w.concerns(&events[i]) && visible(p.of, &events[i]) {
 				p.give(w, &events[i], nil)
 			}
@@ -245,6 +256,9 @@ func (p *pump) give(w *watch, e *engine.Event, message *lockstepv1.Event) *locks
 	// Skip events that the watcher already knows from a node that is ahead of this one.
 	if e.Position.Compare(w.after) <= 0 {
 		probe.Reached(probe.WatchKnewMoreThanTheNode)
+		return message
+	}
+	if w.isForeign(e) {
 		return message
 	}
 	if message == nil {
@@ -343,6 +357,12 @@ func (p *pump) endAll(reason lockstepv1.WatchEnded_Reason) {
 
 // end removes a watch, if it exists, and tells the watcher why it has ended.
 func (p *pump) end(id uint64, reason lockstepv1.WatchEnded_Reason, detail string) {
+	p.remove(id)
+	p.ended(id, reason, detail)
+}
+
+// remove removes a watch, if it exists.
+func (p *pump) remove(id uint64) {
 	if w := p.watches[id]; w != nil {
 		delete(p.watches, id)
 		p.hub.leave(p.deps.Principal, 1)
@@ -355,7 +375,6 @@ func (p *pump) end(id uint64, reason lockstepv1.WatchEnded_Reason, detail string
 			index[w.prefix] = rest
 		}
 	}
-	p.ended(id, reason, detail)
 }
 
 // ended tells the watcher that a watch has ended or was never started.
