@@ -8,6 +8,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine/routes"
 	"lockstep/transport"
 )
 
@@ -28,7 +29,7 @@ func (b adminBackend) Agent() string { return b.client.cfg.Agent }
 
 func (b adminBackend) Now() time.Time { return b.client.deps.Clocks.Wall() }
 
-func (adminBackend) ReadInfo(m *lockstepv1.ReadInfo) ReadInfo { return readInfo(m) }
+func (b adminBackend) ReadInfo(m *lockstepv1.ReadInfo) ReadInfo { return b.client.origin().readInfo(m) }
 
 func (adminBackend) LockInfo(m *lockstepv1.Lock) LockInfo { return lockInfo(m) }
 
@@ -45,18 +46,26 @@ func (adminBackend) CheckString(op, name, s string) error {
 	return nil
 }
 
-func (b adminBackend) Session(ctx context.Context) (*Session, error) {
+func (b adminBackend) Holder() Holder {
 	if b.session != nil {
-		return b.session, nil
+		return b.session
 	}
-	return b.client.defaultSession.get(ctx, b.client)
+	return b.client
+}
+
+func (b adminBackend) Owner(ctx context.Context, prefix string) (*Client, error) {
+	c := b.client
+	if !c.routing() || len(prefix) <= len(routes.Root) || c.router.routes().IsSpread(prefix) {
+		return c.one, nil
+	}
+	return c.For(ctx, prefix)
 }
 
 func (b adminBackend) Read(
 	ctx context.Context, op, path string, opts []ReadOption, build func(*lockstepv1.Consistency, uint32) *lockstepv1.ClientFrame,
 ) (*lockstepv1.NodeFrame, error) {
 	options := readOptionsOf(opts)
-	return read(ctx, b.client, op, path, options, build(options.consistency(), options.page), wholeFrame)
+	return read(ctx, b.client.one, op, path, options, build(options.consistency(), options.page), wholeFrame)
 }
 
 func (b adminBackend) Send(ctx context.Context, op string, changes bool, frame *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
@@ -69,14 +78,26 @@ func (b adminBackend) Send(ctx context.Context, op string, changes bool, frame *
 func (b adminBackend) Write(
 	ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
 ) (*lockstepv1.NodeFrame, error) {
-	s, err := b.Session(ctx)
-	if err != nil {
-		return nil, err
+	b.client = b.client.one
+	return b.WriteAtOwner(ctx, op, path, withdraw, build)
+}
+
+func (b adminBackend) WriteAtOwner(
+	ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
+) (answer *lockstepv1.NodeFrame, err error) {
+	write := func(s *Session) (err error) {
+		r := s.newRequest(op, path, nil)
+		r.withdraws = withdraw
+		r.frame.Body = build(&r.header).GetBody()
+		answer, err = change(ctx, r, wholeFrame)
+		return err
 	}
-	r := s.newRequest(op, path, nil)
-	r.withdraws = withdraw
-	r.frame.Body = build(&r.header).GetBody()
-	return change(ctx, r, wholeFrame)
+	if b.session != nil {
+		err = write(b.session)
+	} else {
+		err = b.client.writeAtOwner(ctx, op, path, write)
+	}
+	return answer, err
 }
 
 func wholeFrame(f *lockstepv1.NodeFrame) *lockstepv1.NodeFrame { return f }

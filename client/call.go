@@ -80,6 +80,13 @@ func (c *call) outcome() (uncertain bool, why error) {
 	return c.uncertain || c.conn != nil || c.heard, why
 }
 
+// wasInDoubt reports whether a sending before the answered one may still take effect.
+func (c *call) wasInDoubt() bool {
+	c.link.mu.Lock()
+	defer c.link.mu.Unlock()
+	return c.uncertain
+}
+
 // needsLeader reports whether only a leader answers the call, and does so at once.
 func (c *call) needsLeader() bool {
 	return !c.stale && c.frame.GetGetStatus() == nil && c.frame.GetGetCluster() == nil &&

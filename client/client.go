@@ -19,8 +19,23 @@ import (
 	"lockstep/transport"
 )
 
-// Client keeps the connections to one cluster. It is safe for concurrent use.
-type Client struct {
+// Client keeps the connections to a cluster. If that belongs to a federation, the client sends each request to the cluster that
+// owns its path. It is safe for concurrent use.
+type Client struct{ *clusterClient }
+
+// clusterClient is the state of a client for one cluster. Two Clients share it: the one that its creator has, and one.
+type clusterClient struct {
+	// one is bound to the cluster: it follows no routes, and its Close does nothing.
+	one *Client
+	// router is shared by the clients of all clusters. It is nil with Config.OneCluster.
+	router *router
+	health clusterHealth
+	// refreshing has an element while the router reads this cluster's table.
+	refreshing chan struct{}
+	federated  atomic.Bool
+	// federation, if not empty, is the one to which nodes must belong. A cluster that has lost its table would grant every path.
+	federation string
+
 	// reporting is set while a long wait is reported.
 	reporting atomic.Bool
 
@@ -41,15 +56,17 @@ type Client struct {
 	closing sync.Once
 	// defaultSession is the session of Acquire and Do.
 	defaultSession defaultSession
-	// lastOwner is the last owner that was given to a lock handle. Its number is never used again, not even in another session.
-	lastOwner atomic.Uint64
+	// lastOwner is the last owner that was given to a lock handle. Its number is never used again, not even in another cluster.
+	lastOwner *atomic.Uint64
 	// lastCall numbers the calls for the observer.
 	lastCall atomic.Uint64
 
 	mu sync.Mutex
 	// endpoints comes from the Config, or from the last call of Deps.Endpoints.
 	endpoints []string
-	cluster   string
+	// listed has the addresses of the cluster according to its federation.
+	listed  []string
+	cluster string
 	// clusterID is the cluster ID that the first node with one has sent.
 	clusterID string
 	epoch     uint64
@@ -72,25 +89,8 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 	if err := errors.Join(cfg.Validate(), deps.validate()); err != nil {
 		return nil, err
 	}
-	c := &Client{cfg: cfg, deps: deps, rng: &rng{rng: deps.Rand}, log: deps.Logger, cluster: cfg.Cluster, endpoints: cfg.Endpoints}
-	c.defaultSession.sem = make(chan struct{}, 1)
-	c.lastOwner.Store(uint64(firstAutomaticOwner) - 1)
-	if c.log == nil {
-		c.log = slog.New(slog.DiscardHandler)
-	}
-	c.ctx, c.stop = context.WithCancelCause(context.Background())
-	for i := range cfg.Connections {
-		c.links = append(c.links, newLink(c, i))
-	}
-	c.reader = c.links[0]
-	if cfg.NearestReads {
-		c.reader = newLink(c, len(c.links))
-		c.reader.nearest = true
-		c.links = append(c.links, c.reader)
-	}
-	for _, l := range c.links {
-		l.start()
-	}
+	c := newClient(cfg, deps)
+	c.start()
 	if cfg.InBackground {
 		return c, nil
 	}
@@ -98,19 +98,62 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 		c.Close()
 		return nil, err
 	}
+	if r := c.router; r != nil && r.lacksTable() {
+		r.refresh(ctx, c.one, r.lacksTable)
+	}
 	return c, nil
 }
 
-// awaitFirst returns when the first connection is established.
+// newClient returns a client that does nothing before start.
+func newClient(cfg Config, deps Deps) *Client {
+	c := &Client{&clusterClient{
+		cfg: cfg, deps: deps, rng: &rng{rng: deps.Rand}, log: deps.Logger, cluster: cfg.Cluster, endpoints: cfg.Endpoints,
+		refreshing: make(chan struct{}, 1), lastOwner: new(atomic.Uint64),
+	}}
+	c.one = &Client{c.clusterClient}
+	if !cfg.OneCluster {
+		c.router = &router{home: c.one, learned: make(chan struct{})}
+	}
+	c.defaultSession.sem = make(chan struct{}, 1)
+	c.lastOwner.Store(uint64(firstAutomaticOwner) - 1)
+	if c.log == nil {
+		c.log = slog.New(slog.DiscardHandler)
+	}
+	c.ctx, c.stop = context.WithCancelCause(context.Background())
+	for i := range cfg.Connections {
+		c.links = append(c.links, newLink(c.one, i))
+	}
+	c.reader = c.links[0]
+	if cfg.NearestReads {
+		c.reader = newLink(c.one, len(c.links))
+		c.reader.nearest = true
+		c.links = append(c.links, c.reader)
+	}
+	return c
+}
+
+func (c *Client) start() {
+	for _, l := range c.links {
+		l.start()
+	}
+}
+
+// awaitFirst returns when the first connection is established, or another cluster of the federation has answered.
 func (c *Client) awaitFirst(ctx context.Context) error {
 	if c.cfg.RequestTimeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = c.withTimeout(ctx, c.cfg.RequestTimeout)
 		defer cancel()
 	}
+	var learned <-chan struct{}
+	if c.router != nil {
+		learned = c.router.learned
+	}
 	var last error
 	for {
 		select {
+		case <-learned:
+			return nil
 		case <-c.links[0].ready:
 			return nil
 		case round := <-c.links[0].failures:
@@ -131,6 +174,23 @@ func (c *Client) awaitFirst(ctx context.Context) error {
 // and Do, which frees its locks. Other sessions expire after their TTL unless they were ended
 // before. Close always returns nil.
 func (c *Client) Close() error {
+	switch {
+	case c.routing():
+		c.router.close()
+		c.releaseDeps()
+	case c != c.one:
+		c.close()
+	}
+	return nil
+}
+
+// close closes the client of one cluster.
+func (c *Client) close() {
+	c.disconnect()
+	c.releaseDeps()
+}
+
+func (c *Client) disconnect() {
 	c.defaultSession.end(c)
 	c.stop(&Error{Err: ErrUnavailable, Reason: ReasonClosed})
 	for _, l := range c.links {
@@ -139,10 +199,12 @@ func (c *Client) Close() error {
 		}
 	}
 	c.running.Wait()
+}
+
+func (c *Client) releaseDeps() {
 	if c.deps.Closed != nil {
 		c.closing.Do(c.deps.Closed)
 	}
-	return nil
 }
 
 // Cluster returns the name of the cluster.
@@ -236,6 +298,9 @@ func (c *Client) noteWelcome(w *lockstepv1.Welcome) error {
 		_, err := classify(p)
 		return err
 	}
+	if c.federation != "" && w.GetProblem() == nil && w.GetFederation() != c.federation {
+		return fmt.Errorf("node %s does not belong to federation %s: check its option federation", w.GetNode(), c.federation)
+	}
 	c.mu.Lock()
 	if c.cluster != "" && w.GetCluster() != c.cluster {
 		defer c.mu.Unlock()
@@ -269,6 +334,9 @@ func (c *Client) noteWelcome(w *lockstepv1.Welcome) error {
 	}
 	c.epoch, c.serves = w.GetEpoch(), served || c.serves && !restored
 	c.cluster, c.clusterID = w.GetCluster(), cmp.Or(w.GetClusterId(), c.clusterID)
+	if w.GetFederation() != "" {
+		c.federated.Store(true)
+	}
 	if w.GetProblem() == nil {
 		if len(w.GetMembers()) > 0 || len(c.members) == 0 { // a node that has just started may know nobody
 			c.leader, c.members = w.GetLeader(), w.GetMembers()
@@ -313,6 +381,10 @@ func (c *Client) servingEpoch() uint64 {
 // newEpoch ends the sessions of earlier epochs: they expired with the restore.
 func (c *Client) newEpoch(epoch uint64) {
 	c.log.Warn("the cluster has begun a new epoch; all sessions are over", "epoch", epoch)
+	c.endEpochsBefore(epoch)
+}
+
+func (c *Client) endEpochsBefore(epoch uint64) {
 	for _, l := range c.links {
 		for _, s := range l.olderThan(epoch) {
 			s.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonNewEpoch})
@@ -355,6 +427,7 @@ func (c *Client) candidates(avoid string) []string {
 	if c.cfg.PreferEndpoints {
 		slices.SortStableFunc(addresses, func(a, b string) int { return preference(endpoints, a) - preference(endpoints, b) })
 	}
+	addresses = c.withListed(addresses)
 	if others := slices.DeleteFunc(slices.Clone(addresses), func(a string) bool { return a == avoid }); len(others) > 0 {
 		return others
 	}

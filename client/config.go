@@ -146,6 +146,9 @@ type Deps struct {
 	// Endpoints, if not nil, returns where the nodes are now, or nil if that is unknown. The client calls it when no node has
 	// answered at any address that it knows: perhaps the cluster was restored elsewhere.
 	Endpoints func() []string
+	// Clusters, if not nil, returns other clusters that may belong to the same federation. The client calls it before it dials one.
+	// It also asks them for the routes if the cluster that Config.Cluster names does not answer.
+	Clusters func() []ConfiguredCluster
 	// Observer, if not nil, sees the traffic between the client and the nodes. Only tests of this
 	// module have observers.
 	Observer traffic.Observer

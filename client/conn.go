@@ -224,6 +224,9 @@ func (c *conn) readOps() {
 			c.close(fmt.Errorf("connection to %s: %w", c.address, err))
 			return
 		}
+		if f.GetRefusal().GetFederated() { // the cluster may have been divided since the Welcome
+			c.link.client.federated.Store(true)
+		}
 		if c.link.feed(c, f) {
 			continue
 		}

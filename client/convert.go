@@ -23,14 +23,14 @@ func later(a, b Position) Position {
 // The functions that translate messages are generated from these lines; internal/generate explains them.
 //
 //lockstep:copy grantInfo(*lockstepv1.Grant) GrantInfo TraceID=TraceId
-//lockstep:copy waiterInfo(*lockstepv1.Waiter) WaiterInfo
-//lockstep:copy lockInfo(*lockstepv1.Lock) LockInfo
+//lockstep:copy waiterInfo(*lockstepv1.Waiter) WaiterInfo Cluster=-
+//lockstep:copy lockInfo(*lockstepv1.Lock) LockInfo Cluster=-
 //lockstep:copy value(*lockstepv1.Value) *Value
 //lockstep:copy rulesInfo(*lockstepv1.Rules) Rules
-//lockstep:copy sessionInfo(*lockstepv1.SessionInfo) SessionInfo Requests=RequestsPerSecond
+//lockstep:copy sessionInfo(*lockstepv1.SessionInfo) SessionInfo Requests=RequestsPerSecond Cluster=-
 //lockstep:copy revoker(*lockstepv1.Revoker) *Revoker
-//lockstep:copy event(*lockstepv1.Event) Event Clock=timeOfDay(ClockNs) Locks=-
-//lockstep:copy readInfo(*lockstepv1.ReadInfo) ReadInfo More=-
+//lockstep:copy event(*lockstepv1.Event) Event Clock=timeOfDay(ClockNs) Locks=- Cluster=-
+//lockstep:copy readInfo(*lockstepv1.ReadInfo) ReadInfo More=- Cluster=- Parts=-
 //lockstep:copy mark(*lockstepv1.ClockMark) clockMark from=LogTimeNs at=timeOfDay(ClockNs)
 //lockstep:copy explanation(*lockstepv1.Explanation) *Explanation Read=Info
 //lockstep:copy explained(*lockstepv1.ExplainedWaiter) ExplainedWaiter WaiterInfo=Waiter Blockers=InTheWay
@@ -38,6 +38,7 @@ func later(a, b Position) Position {
 //lockstep:copy foundLocks(*lockstepv1.LockList) *FoundLocks Read=Info
 //lockstep:copy foundSessions(*lockstepv1.SessionList) *FoundSessions Read=Info
 //lockstep:copy waitGraph(*lockstepv1.WaitGraph) *WaitGraph Read=Info
+//lockstep:copy blockingLock(*lockstepv1.BlockingLock) BlockingLock Cluster=-
 //lockstep:copy member(*lockstepv1.Member) Member
 
 func finishLockInfo(l *LockInfo, _ *lockstepv1.Lock) {

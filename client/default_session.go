@@ -46,22 +46,43 @@ func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Contex
 // Acquire and Do use the client's default session. The client opens it on first use, and replaces it after it has
 // expired. Acquire returns the same errors as [Lock.Acquire], but retries if the session expires during the wait.
 func (c *Client) Acquire(ctx context.Context, path string, opts ...LockOption) (*Grant, error) {
-	began, options := c.mono().Now(), lockOptionsOf(opts)
-	for {
-		s, err := c.defaultSession.getUnless(ctx, c, func() error { return c.refuseInOutage(ctx, path, options.wait) })
+	options := lockOptionsOf(opts)
+	var grant *Grant
+	q := routed{op: "acquire", path: path, wait: options.wait, stays: options.persistent}
+	err := c.route(ctx, q, func(ctx context.Context, one *Client, wait time.Duration) (err error) {
+		grant, err = one.acquireOwn(ctx, path, wait, opts)
+		return err
+	})
+	return grant, err
+}
+
+// acquireOwn acquires a lock in the default session of the client's own cluster.
+func (c *Client) acquireOwn(ctx context.Context, path string, wait time.Duration, opts []LockOption) (*Grant, error) {
+	for began, rest := c.mono().Now(), wait; ; {
+		s, err := c.defaultSession.getUnless(ctx, c, func() error { return c.refuseInOutage(ctx, path, wait) })
 		if err != nil {
 			return nil, err
 		}
-		g, err := s.Lock(path, opts...).Acquire(ctx)
-		if !errors.Is(err, ErrSessionExpired) || errors.Is(err, ReasonClosed) || options.persistent {
+		lock := s.Lock(path, opts...)
+		g, err := lock.acquire(ctx, lock.options.waiting(rest))
+		if !errors.Is(err, ErrSessionExpired) || errors.Is(err, ReasonClosed) || lock.options.persistent {
 			return g, err // a persistent grant may have outlived the session, and be in the way
 		}
-		again := opts[:len(opts):len(opts)]
-		if options.wait > 0 {
-			again = append(again, WithWait(max(options.wait-c.mono().Since(began), 0)))
+		if wait > 0 {
+			rest = max(wait-c.mono().Since(began), 0)
 		}
-		opts = again
 	}
+}
+
+// writeAtOwner calls write with the default session of the cluster that owns a path.
+func (c *Client) writeAtOwner(ctx context.Context, op, path string, write func(*Session) error) error {
+	return c.route(ctx, routed{op: op, path: path, stays: true}, func(ctx context.Context, one *Client, _ time.Duration) error {
+		s, err := one.defaultSession.get(ctx, one)
+		if err != nil {
+			return err
+		}
+		return write(s)
+	})
 }
 
 // get returns the session, and opens a new one if necessary.

@@ -101,7 +101,7 @@ const (
 	// ReasonTooStale: the node cannot show that its state is as fresh as ReadStale requires.
 	ReasonTooStale Reason = "the node's state is too stale"
 	// ReasonMoving: the path is moving to another cluster of the federation, or no cluster serves it until an operator
-	// runs "lockstep routes sync".
+	// runs "lockstep routes sync". The client has repeated the request until its time was over. After a wait it comes with ErrTimeout.
 	ReasonMoving Reason = "no cluster serves the path at the moment"
 	// ReasonCompacted: the service no longer keeps the events that a watch asked for. Watch yields
 	// it as a *CompactedError with a new listing.
@@ -138,9 +138,10 @@ const (
 	ReasonNamespaceInUse Reason = "the namespace is in use"
 	// ReasonMembership: the cluster refuses the change to its members.
 	ReasonMembership Reason = "the membership change was refused"
-	// ReasonMoved: another cluster of the federation owns the path. Error.Limit names it.
+	// ReasonMoved: another cluster of the federation owns the path. Error.Limit names it. See Client.For.
 	ReasonMoved Reason = "the path has moved"
-	// ReasonApart: the request needs locks of different clusters or slots.
+	// ReasonApart: the request needs locks of different clusters or slots, or would wait without a limit under a lock of
+	// another cluster.
 	ReasonApart Reason = "the locks cannot be taken together"
 	// ReasonSpread: the path is a spread namespace, which has no lock and no value.
 	ReasonSpread Reason = "no cluster owns the path"
@@ -158,6 +159,8 @@ type Error struct {
 	Op string
 	// Path is the path of the lock, if the operation concerned one.
 	Path string
+	// Cluster is the cluster of a federation that has not served the request. It is empty otherwise.
+	Cluster string
 	// Err is one of the errors above, such as ErrHeld.
 	Err error
 	// Reason says more than Err. It may be empty.
@@ -189,6 +192,9 @@ func (e *Error) text() string {
 	}
 	b.WriteString(e.Op)
 	add(" ", e.Path)
+	if e.Cluster != "" {
+		add(": ", "cluster "+e.Cluster)
+	}
 	add(": ", e.what())
 	add(": ", e.Detail)
 	if e.Holder != nil {
@@ -272,6 +278,8 @@ type CompactedError struct {
 	Oldest Position
 	// Restored is set instead if the cluster has begun a new epoch. The listing may then be older than earlier events.
 	Restored bool
+	// Moved is set instead if paths of the watch have moved between the clusters of a federation.
+	Moved bool
 	// Locks lists all locks below the watched prefix.
 	Locks []LockInfo
 	// Position is the position of the listing, Time its log time, and Clock the time of day. Both are zero if there are no locks.
@@ -280,8 +288,20 @@ type CompactedError struct {
 	Clock    time.Time
 }
 
+// with completes the error with a listing.
+func (e *CompactedError) with(listing Event) *CompactedError {
+	e.Locks = listing.Locks
+	e.Position = listing.Position
+	e.Time = listing.Time
+	e.Clock = listing.Clock
+	return e
+}
+
 // Error implements error.
 func (e *CompactedError) Error() string {
+	if e.Moved {
+		return fmt.Sprintf("%spaths of the watch have moved to another cluster; a fresh listing of %d locks was taken", prefix, len(e.Locks))
+	}
 	if e.Restored {
 		return fmt.Sprintf("%v; a fresh listing was taken at %v", ReasonNewEpoch, e.Position)
 	}

@@ -74,9 +74,11 @@ func (c *Client) explain(ctx context.Context, m *lockstepv1.Explain, limit int, 
 	}
 	m.Consistency, m.Limit = options.consistency(), uint32(limit)
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: m}}
-	x, err := read(ctx, c, "explain", m.GetPath(), options, frame, (*lockstepv1.NodeFrame).GetExplanation)
+	x, from, err := readAtOwner(ctx, c, "explain", m.GetPath(), options, frame, (*lockstepv1.NodeFrame).GetExplanation)
 	if err != nil {
 		return nil, err
 	}
-	return explanation(x), nil
+	explained := explanation(x)
+	from.origin().explanation(explained)
+	return explained, nil
 }

@@ -36,7 +36,7 @@ func (c *Client) FindSessions(ctx context.Context, ids []SessionID, opts ...Read
 		for _, s := range l.GetSessions() {
 			at, is := slices.BinarySearch(asked, s.GetSession())
 			if is { // ignore sessions that were not requested
-				found, at = append(found, sessionInfo(s)), at+1
+				found, at = append(found, c.origin().sessionInfo(s)), at+1
 			}
 			if l.GetMore() {
 				answered = at

@@ -67,6 +67,8 @@ type WaiterInfo struct {
 	// And lists the other locks that the request wants at the same time, all or nothing. Such a
 	// request is listed at each of its locks, with the same Waiter.
 	And []LockRequest `json:"and,omitempty"`
+	// Cluster is as in LockInfo.
+	Cluster string `json:"cluster,omitempty"`
 }
 
 // LockDelayInfo describes a lock delay: the mode of a lost grant stays blocked until Until.
@@ -96,6 +98,8 @@ type LockInfo struct {
 	Attempts       Attempts  `json:"attempts,omitzero"`
 	// MoreHolders counts the holders that a search has left out. It lists the 100 oldest.
 	MoreHolders uint32 `json:"more_holders,omitempty"`
+	// Cluster is empty without a federation. Log times, and the numbers of sessions and waiters, are those of this cluster.
+	Cluster string `json:"cluster,omitempty"`
 }
 
 // Attempts counts the requests for a lock in the last two to four minutes, from the first refusal on. It shows callers that try
@@ -146,6 +150,8 @@ type SessionInfo struct {
 	// Ending is set if a session has missed heartbeats. For a lease and a session that was left, it is set during the last quarter of
 	// the TTL, for at most a minute.
 	Ending bool `json:"ending,omitempty"`
+	// Cluster is as in LockInfo.
+	Cluster string `json:"cluster,omitempty"`
 }
 
 // Member is a node of the cluster.
@@ -168,8 +174,22 @@ type ReadInfo struct {
 	Now LogTime `json:"now_ns,omitempty"`
 	// More is set if more pages follow.
 	More bool `json:"more,omitempty"`
+	// Cluster is as in LockInfo.
+	Cluster string `json:"cluster,omitempty"`
+	// Parts describes the answer of each cluster, if several have answered. The other fields describe one of them.
+	Parts []ReadInfo `json:"parts,omitempty"`
 
 	clocks []clockMark
+}
+
+// Of returns the part of the answer that comes from a cluster, or r itself if there is no such part.
+func (r *ReadInfo) Of(cluster string) *ReadInfo {
+	for i := range r.Parts {
+		if r.Parts[i].Cluster == cluster {
+			return &r.Parts[i]
+		}
+	}
+	return r
 }
 
 // clockMark is a moment since which log time and the leader's clock have advanced together.
@@ -315,4 +335,6 @@ type Event struct {
 	Lease bool `json:"lease,omitempty"`
 	// Locks is the listing, with EventListing.
 	Locks []LockInfo `json:"locks,omitempty"`
+	// Cluster is as in LockInfo. A listing or confirmation from several clusters has no Cluster, Position or Time.
+	Cluster string `json:"cluster,omitempty"`
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -20,6 +21,10 @@ import (
 type Lease struct {
 	client *Client
 	secret string
+	// cluster is the client of the cluster that has the lease, or nil while that is unknown.
+	cluster atomic.Pointer[Client]
+	// stray is set if the cluster has refused the request without a receipt, and an earlier copy may still arrive.
+	stray bool
 
 	mu     sync.Mutex
 	grants []GrantInfo
@@ -32,8 +37,14 @@ type Lease struct {
 const unlimitedValidity = 100 * 365 * 24 * time.Hour
 
 // Lease returns a handle on the lease with a secret, which any process may have acquired. It does not contact the service: the
-// handle knows no grants, and is not held, until Extend has succeeded.
-func (c *Client) Lease(secret string) *Lease { return &Lease{client: c, secret: secret} }
+// handle knows no grants, and is not held, until Extend has succeeded. In a federation, its first request goes to all clusters.
+func (c *Client) Lease(secret string) *Lease {
+	l := &Lease{client: c, secret: secret}
+	if !c.routing() {
+		l.cluster.Store(c.one)
+	}
+	return l
+}
 
 // Secret returns the string with which anybody can extend and release the lease, also over HTTP.
 func (l *Lease) Secret() string { return l.secret }
@@ -113,7 +124,7 @@ func (l *Lease) Release(ctx context.Context) error {
 	if checkString("the secret", l.secret) != "" {
 		return errSecret("release")
 	}
-	_, err := ask(ctx, l.client.links[0], l.beginRelease(), (*lockstepv1.NodeFrame).GetDone)
+	_, err := askLease(ctx, l, l.beginRelease(), (*lockstepv1.NodeFrame).GetDone)
 	return err
 }
 
@@ -142,7 +153,7 @@ func (l *Lease) learn(ctx context.Context, q *query) (waits bool, err error) {
 	if checkString("the secret", l.secret) != "" {
 		return false, errSecret(q.op)
 	}
-	answer, err := ask(ctx, l.client.links[0], q, (*lockstepv1.NodeFrame).GetLeased)
+	answer, err := askLease(ctx, l, q, (*lockstepv1.NodeFrame).GetLeased)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err != nil || answer.GetWaiter() != 0 {
@@ -153,6 +164,7 @@ func (l *Lease) learn(ctx context.Context, q *query) (waits bool, err error) {
 	for _, g := range answer.GetAnd() {
 		l.grants = append(l.grants, grantInfo(g))
 	}
+	forEach(l.grants, origin(l.Cluster()).grant)
 	remaining := cmp.Or(time.Duration(answer.GetHoldRemainingNs()), unlimitedValidity)
 	l.span = validity.Later(l.span, validity.Since(q.first, validity.HoldLength(remaining)), l.client.now())
 	return false, nil

@@ -51,11 +51,6 @@ type LeaseRequest struct {
 //   - [ErrInvalid] with [ReasonValueChanged]: the value does not have the version r.IfVersion.
 //   - Any other error of [Lock.Acquire].
 func (c *Client) AcquireLease(ctx context.Context, r LeaseRequest, opts ...LockOption) (*Lease, error) {
-	if r.Secret == "" {
-		var random [secretBytes / 2]byte
-		c.rng.fill(random[:])
-		r.Secret = hex.EncodeToString(random[:])
-	}
 	r.Label = cmp.Or(r.Label, c.cfg.Agent)
 	options := lockOptionsOf(opts)
 	if err := r.check(&options); err != nil {
@@ -64,15 +59,52 @@ func (c *Client) AcquireLease(ctx context.Context, r LeaseRequest, opts ...LockO
 	if ctx.Err() != nil {
 		return nil, notSent(ctx, "acquire", r.Path, ErrTimeout)
 	}
-	if err := c.links[0].breaker.refuse(ctx, "acquire", r.Path, options.wait); err != nil {
-		return nil, err
+	var l *Lease
+	err := traceAcquire(ctx, r.Path, func(ctx context.Context) (err error) {
+		l, err = c.routeLease(ctx, r, options)
+		return err
+	})
+	return l, err
+}
+
+// routeLease acquires a lease at the owner of its locks. A secret of the caller must not be in doubt at one cluster and in use at
+// another.
+func (c *Client) routeLease(ctx context.Context, r LeaseRequest, options lockOptions) (*Lease, error) {
+	q := routed{op: "acquire", path: r.Path, wait: options.wait, stays: r.Secret != ""}
+	for _, other := range r.And {
+		q.path = min(q.path, other.Path) // its owner decides
 	}
-	l := c.Lease(r.Secret)
-	obtain := func(ctx context.Context) error { return l.acquire(ctx, r.message(&options)) }
-	if err := traceAcquire(ctx, r.Path, obtain); err != nil {
+	var l *Lease
+	var strays []*Lease
+	err := c.route(ctx, q, func(ctx context.Context, one *Client, wait time.Duration) error {
+		if err := one.links[0].breaker.refuse(ctx, q.op, r.Path, wait); err != nil {
+			return err
+		}
+		if r.Secret == "" || !q.stays && l.over { // a withdrawal has used the secret up
+			r.Secret = c.newLeaseSecret()
+		}
+		l = one.Lease(r.Secret)
+		err := l.acquire(ctx, r.message(new(options.waiting(wait))))
+		if l.stray {
+			strays = append(strays, l)
+		}
+		return err
+	})
+	for _, stray := range strays {
+		if err != nil || stray.client != l.client || stray.secret != l.secret {
+			stray.releaseInBackground()
+		}
+	}
+	if err != nil {
 		return nil, err
 	}
 	return l, nil
+}
+
+func (c *Client) newLeaseSecret() string {
+	var random [secretBytes / 2]byte
+	c.rng.fill(random[:])
+	return hex.EncodeToString(random[:])
 }
 
 // check refuses what would not fit into a frame, or would be ignored. The service checks the rest.
@@ -123,6 +155,9 @@ func (l *Lease) acquire(ctx context.Context, m *lockstepv1.AcquireLease) error {
 		case waits:
 			l.await(ctx)
 		case err == nil:
+		case errors.Is(err, ReasonMoving) || errors.Is(err, ReasonMoved):
+			l.stray = begun || q.wasInDoubt()
+			return err
 		case errors.Is(err, ErrLost) || errors.Is(err, ReasonRevoked):
 			l.releaseInBackground() // after a lost answer, the lease may still have some of its locks
 			return err

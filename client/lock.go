@@ -51,9 +51,19 @@ func (l *Lock) Owner() OwnerID { return l.ownerSlot.owner }
 //   - [ErrSessionExpired]: the session has ended, or was taken over ([ReasonTakenOver]).
 //   - [ErrNotPermitted]: the client lacks the right to acquire the lock.
 //   - [ErrInvalid]: the path or an option is invalid. See also [ReasonConversion], [ReasonAlreadyWaiting],
-//     [ReasonPermits] and [ReasonOrder].
+//     [ReasonPermits] and [ReasonOrder], and in a federation [ReasonMoved] and [ReasonApart].
 func (l *Lock) Acquire(ctx context.Context, opts ...LockOption) (*Grant, error) {
 	options := l.options.forRequest(opts)
+	var grant *Grant
+	err := l.session.route(ctx, routed{op: "acquire", path: l.path, wait: options.wait}, func(wait time.Duration) (err error) {
+		grant, err = l.acquire(ctx, options.waiting(wait))
+		return err
+	})
+	return grant, err
+}
+
+// acquire makes one request.
+func (l *Lock) acquire(ctx context.Context, options lockOptions) (*Grant, error) {
 	if err := l.check(ctx, &options); err != nil {
 		return nil, err
 	}

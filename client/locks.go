@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // LockRequest is one of several locks to acquire together.
@@ -108,6 +109,17 @@ func (l *Locks) Acquire(ctx context.Context, opts ...LockOption) (*Grants, error
 	}
 	first := l.locks[0]
 	options := first.options.forRequest(opts)
+	var grants *Grants
+	err := l.session.route(ctx, routed{op: "acquire", path: first.path, wait: options.wait}, func(wait time.Duration) (err error) {
+		grants, err = l.acquire(ctx, options.waiting(wait))
+		return err
+	})
+	return grants, err
+}
+
+// acquire makes one request.
+func (l *Locks) acquire(ctx context.Context, options lockOptions) (*Grants, error) {
+	first := l.locks[0]
 	for _, lock := range l.locks {
 		if err := lock.check(ctx, &options); err != nil {
 			return nil, err

@@ -21,6 +21,35 @@ func withOuterGrants(ctx context.Context, grants []*Grant) context.Context {
 	return context.WithValue(ctx, outerGrantsKey{}, slices.Concat(outerGrants(ctx), grants))
 }
 
+// withoutDetachedGrants hides the grants from which ctx was detached, so that a context that is derived from it does not count as nested.
+func withoutDetachedGrants(ctx context.Context) context.Context {
+	if ctx.Done() != nil || len(outerGrants(ctx)) == 0 {
+		return ctx
+	}
+	return context.WithValue(ctx, outerGrantsKey{}, nil)
+}
+
+// refuseAcross refuses a wait without a limit under a grant of another cluster. Neither cluster could see a deadlock.
+func (l *Lock) refuseAcross(ctx context.Context, o *lockOptions) error {
+	c := l.session.client
+	if _, limited := ctx.Deadline(); limited || o.wait != noLimit || c.router == nil {
+		return nil
+	}
+	for _, g := range outerGrants(ctx) {
+		other := g.session.client
+		if other == c || other.router != c.router || g.over() {
+			continue
+		}
+		if err := c.checkServes(ctx, l.path); err != nil { // the path may have moved to the cluster of the grant
+			return withOp("acquire", l.path, err)
+		}
+		return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Reason: ReasonApart, Detail: fmt.Sprintf(
+			"this call runs under %s of cluster %s, and would wait in cluster %s, so nobody could detect a deadlock: "+
+				"limit the wait with WithWait or a deadline, or keep both locks in one cluster", g.Path(), other.Cluster(), c.Cluster())}
+	}
+	return nil
+}
+
 // refuseNested returns ErrInvalid if a request would wait for a grant that its caller runs under. Such a wait never
 // succeeds, because ctx ends with that grant.
 func (l *Lock) refuseNested(ctx context.Context, o *lockOptions) error {
@@ -59,7 +88,7 @@ func (l *Lock) refuseNested(ctx context.Context, o *lockOptions) error {
 					"to get the lock after Do returns, use a context that is not derived from Do's", g.Path())}
 		}
 	}
-	return nil
+	return l.refuseAcross(ctx, o)
 }
 
 // sharesOwner reports whether the handle's next request has the owner of a grant that is held.

@@ -4,6 +4,7 @@ package client
 
 import (
 	lockstepv1 "lockstep/api/lockstep/v1"
+	routes "lockstep/engine/routes"
 	time "time"
 )
 
@@ -490,6 +491,30 @@ func foundSessions(in *lockstepv1.SessionList) (out *FoundSessions) {
 	return out
 }
 
+// waitGraph translates *lockstepv1.WaitGraph to *WaitGraph.
+func waitGraph(in *lockstepv1.WaitGraph) (out *WaitGraph) {
+	if in == nil {
+		return nil
+	}
+	out = new(WaitGraph)
+	if list := in.GetRoots(); len(list) > 0 {
+		out.Roots = make([]BlockingLock, len(list))
+		for i := range list {
+			out.Roots[i] = blockingLock(list[i])
+		}
+	}
+	out.TotalRoots = in.GetTotalRoots()
+	out.TotalWaiters = in.GetTotalWaiters()
+	if list := in.GetSessions(); len(list) > 0 {
+		out.Sessions = make([]SessionInfo, len(list))
+		for i := range list {
+			out.Sessions[i] = sessionInfo(list[i])
+		}
+	}
+	out.Read = readInfo(in.GetInfo())
+	return out
+}
+
 // fromBlockedRequest translates *lockstepv1.BlockedRequest to BlockedRequest.
 func fromBlockedRequest(in *lockstepv1.BlockedRequest) (out BlockedRequest) {
 	out.Waiter = waiterInfo(in.GetWaiter())
@@ -497,15 +522,15 @@ func fromBlockedRequest(in *lockstepv1.BlockedRequest) (out BlockedRequest) {
 	if list := in.GetHolds(); len(list) > 0 {
 		out.Holds = make([]BlockingLock, len(list))
 		for i := range list {
-			out.Holds[i] = fromBlockingLock(list[i])
+			out.Holds[i] = blockingLock(list[i])
 		}
 	}
 	out.MoreHolds = in.GetMoreHolds()
 	return out
 }
 
-// fromBlockingLock translates *lockstepv1.BlockingLock to BlockingLock.
-func fromBlockingLock(in *lockstepv1.BlockingLock) (out BlockingLock) {
+// blockingLock translates *lockstepv1.BlockingLock to BlockingLock.
+func blockingLock(in *lockstepv1.BlockingLock) (out BlockingLock) {
 	out.Path = in.GetPath()
 	if list := in.GetHolders(); len(list) > 0 {
 		out.Holders = make([]GrantInfo, len(list))
@@ -532,34 +557,61 @@ func fromBlockingLock(in *lockstepv1.BlockingLock) (out BlockingLock) {
 	return out
 }
 
-// waitGraph translates *lockstepv1.WaitGraph to *WaitGraph.
-func waitGraph(in *lockstepv1.WaitGraph) (out *WaitGraph) {
-	if in == nil {
-		return nil
-	}
-	out = new(WaitGraph)
-	if list := in.GetRoots(); len(list) > 0 {
-		out.Roots = make([]BlockingLock, len(list))
-		for i := range list {
-			out.Roots[i] = fromBlockingLock(list[i])
-		}
-	}
-	out.TotalRoots = in.GetTotalRoots()
-	out.TotalWaiters = in.GetTotalWaiters()
-	if list := in.GetSessions(); len(list) > 0 {
-		out.Sessions = make([]SessionInfo, len(list))
-		for i := range list {
-			out.Sessions[i] = sessionInfo(list[i])
-		}
-	}
-	out.Read = readInfo(in.GetInfo())
-	return out
-}
-
 // member translates *lockstepv1.Member to Member.
 func member(in *lockstepv1.Member) (out Member) {
 	out.Node = in.GetNode()
 	out.Address = in.GetAddress()
 	out.Voter = in.GetVoter()
+	return out
+}
+
+// fromFederatedCluster translates *lockstepv1.FederatedCluster to routes.Cluster.
+func fromFederatedCluster(in *lockstepv1.FederatedCluster) (out routes.Cluster) {
+	out.Name = in.GetName()
+	out.Epoch = in.GetEpoch()
+	out.Stage = in.GetStage()
+	out.Addresses = in.GetAddresses()
+	out.Revision = in.GetRevision()
+	return out
+}
+
+// fromRange translates *lockstepv1.Range to routes.Range.
+func fromRange(in *lockstepv1.Range) (out routes.Range) {
+	out.Prefix = in.GetPrefix()
+	out.First = in.GetFirst()
+	out.Slots = in.GetSlots()
+	return out
+}
+
+// fromRoute translates *lockstepv1.Route to routes.Route.
+func fromRoute(in *lockstepv1.Route) (out routes.Route) {
+	out.Range = fromRange(in.GetRange())
+	out.Cluster = in.GetCluster()
+	out.Number = in.GetNumber()
+	return out
+}
+
+// routeTable translates *lockstepv1.RouteTable to *routes.Table.
+func routeTable(in *lockstepv1.RouteTable) (out *routes.Table) {
+	if in == nil {
+		return nil
+	}
+	out = new(routes.Table)
+	out.Federation = in.GetFederation()
+	out.Cluster = in.GetCluster()
+	out.Confirmed = in.GetConfirmed()
+	out.Counter = in.GetCounter()
+	if list := in.GetClusters(); len(list) > 0 {
+		out.Clusters = make(routes.Clusters, len(list))
+		for i := range list {
+			out.Clusters[i] = fromFederatedCluster(list[i])
+		}
+	}
+	if list := in.GetRoutes(); len(list) > 0 {
+		out.Routes = make(routes.Routes, len(list))
+		for i := range list {
+			out.Routes[i] = fromRoute(list[i])
+		}
+	}
 	return out
 }

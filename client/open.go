@@ -54,30 +54,42 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 			opt(o)
 		}
 	}
-	clocks := system.Clocks()
-	found, credentials, err := o.find(clocks)
+	found, err := o.find()
 	if err != nil {
 		return nil, err
 	}
-	gate := secure.New(secure.Deps{Credentials: credentials.current, Logger: o.logger})
-	network, err := choice.New(choice.DefaultConfig(transport.Name(found.Transport.Value)), choice.Deps{Auth: gate})
+	network, release, err := o.openNetwork(found)
 	if err != nil {
-		return nil, &Error{Op: opOpen, Err: ErrUnavailable, Detail: "the network cannot be used", Cause: err}
-	}
-	stop := credentials.follow(network)
-	release := func() {
-		stop()
-		_ = network.Close() // the client has closed all connections
+		return nil, err
 	}
 	c, err := New(ctx, o.config(found), Deps{
-		Network: network, Clocks: clocks, Rand: system.Rand(), Logger: o.logger, Closed: release,
+		Network: network, Clocks: system.Clocks(), Rand: system.Rand(), Logger: o.logger, Closed: release,
 		Endpoints: func() []string { return o.findAgain(found) },
+		Clusters:  func() []ConfiguredCluster { return o.otherClusters(found) },
 	})
 	if err != nil {
 		release()
 		return nil, located(err, found)
 	}
 	return c, nil
+}
+
+// openNetwork returns a network with the certificates, the server name and the transport that were found.
+func (o *openOptions) openNetwork(found *locate.Found) (_ transport.Network, release func(), _ error) {
+	credentials, err := newCredentials(o.pem, found, system.Clocks(), o.logger)
+	if err != nil {
+		return nil, nil, err
+	}
+	gate := secure.New(secure.Deps{Credentials: credentials.current, Logger: o.logger})
+	network, err := choice.New(choice.DefaultConfig(transport.Name(found.Transport.Value)), choice.Deps{Auth: gate})
+	if err != nil {
+		return nil, nil, &Error{Op: opOpen, Err: ErrUnavailable, Detail: "the network cannot be used", Cause: err}
+	}
+	stop := credentials.follow(network)
+	return network, func() {
+		stop()
+		_ = network.Close() // the client has closed all connections
+	}, nil
 }
 
 func (o *openOptions) config(found *locate.Found) Config {

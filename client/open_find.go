@@ -7,24 +7,19 @@ import (
 	"fmt"
 
 	"lockstep/internal/locate"
-	"lockstep/transport/clocks"
 )
 
 // find returns endpoints and certificates from the options, the environment, the configuration files
 // or the data directory.
-func (o *openOptions) find(clocks clocks.Clocks) (*locate.Found, *credentials, error) {
+func (o *openOptions) find() (*locate.Found, error) {
 	if o.pem != nil && (o.ca != "" || o.cert != "" || o.key != "") {
-		return nil, nil, unusable(nil, "certificates are given as bytes and as files: leave out WithTLS or WithTLSFiles")
+		return nil, unusable(nil, "certificates are given as bytes and as files: leave out WithTLS or WithTLSFiles")
 	}
 	found, err := locate.Find(o.request())
 	if err != nil {
-		return nil, nil, unusable(err, "")
+		return nil, unusable(err, "")
 	}
-	credentials, err := newCredentials(o.pem, found, clocks, o.logger)
-	if err != nil {
-		return nil, nil, err
-	}
-	return found, credentials, nil
+	return found, nil
 }
 
 func (o *openOptions) request() locate.Request {

@@ -36,7 +36,7 @@ type opening struct {
 
 // NewSession opens a session and keeps it alive until the session is ended or the client is closed. If ctx ends first,
 // the client ends a session that is opened nevertheless in the background. If the RequestTimeout ends first, such a
-// session ends after its TTL.
+// session ends after its TTL. In a federation, call it on the result of [Client.For].
 //
 // Errors:
 //   - [ErrUnavailable]: no leader answered in time. With [ErrOutcomeUnknown], a session may have been opened.
@@ -120,6 +120,17 @@ func (c *Client) TakeOver(ctx context.Context, credential Credential) (*Session,
 	if credential.Session == 0 || len(credential.Secret) == 0 || len(credential.Secret) > maxStringBytes {
 		return nil, &Error{Op: "take over", Err: ErrInvalid, Detail: "the credential is missing its session or secret"}
 	}
+	one, err := c.find(ctx, credential.Cluster)
+	if err == nil && one != c.one && one.Epoch() == 0 {
+		err = one.awaitConnection(ctx, routed{wait: noLimit})
+	}
+	if err != nil {
+		return nil, withOp("take over", "", err)
+	}
+	return one.takeOver(ctx, credential)
+}
+
+func (c *Client) takeOver(ctx context.Context, credential Credential) (*Session, error) {
 	if epoch := c.Epoch(); credential.Epoch != epoch {
 		return nil, &Error{
 			Op: "take over", Err: ErrSessionExpired, Reason: ReasonNewEpoch,
@@ -176,7 +187,7 @@ func taken(err error) error {
 }
 
 func (c *Client) newOpening(op string, secret []byte) *opening {
-	s := &Session{client: c, link: c.leastLoadedLink(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
+	s := &Session{client: c.one, link: c.leastLoadedLink(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
 	s.feed.session = s
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	o := &opening{query: newQuery(op, ""), opens: s}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"time"
+
+	"lockstep/engine/routes"
 )
 
 // SessionOption configures a session.
@@ -92,6 +94,12 @@ func (o lockOptions) with(opts []LockOption) lockOptions {
 func (o lockOptions) forRequest(opts []LockOption) lockOptions {
 	o.request = true
 	return o.with(opts)
+}
+
+// waiting returns the options with another wait.
+func (o lockOptions) waiting(wait time.Duration) lockOptions {
+	o.wait = wait
+	return o
 }
 
 // lockOnlyOption returns an option that a single request cannot change.
@@ -258,6 +266,10 @@ type watchOptions struct {
 	after   *Position
 	listing bool
 	confirm time.Duration
+	// The router sets the next fields. expects and changed are those of the watch. failure ends it at once.
+	expects func(*routes.Table) bool
+	changed chan struct{}
+	failure error
 	// wrong says what is wrong with the options. It is empty if nothing is.
 	wrong string
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
@@ -78,8 +79,43 @@ func readOptionsOf(opts []ReadOption) readOptions {
 	return options
 }
 
-// read sends a read, and returns the part of its answer that get selects.
+// limit applies ReadPageTimeout.
+func (o readOptions) limit(ctx context.Context, c *Client) (context.Context, context.CancelFunc) {
+	if o.timeout <= 0 {
+		return ctx, func() {}
+	}
+	return c.withTimeout(ctx, o.timeout)
+}
+
+// read sends a read to the owner of its path, and returns the part of its answer that get selects. Without a path, it asks the
+// client's own cluster.
 func read[A any](
+	ctx context.Context, c *Client, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
+) (*A, error) {
+	answer, _, err := readAtOwner(ctx, c, op, path, o, frame, get)
+	return answer, err
+}
+
+// readAtOwner is read, and also returns the client of the cluster that it has asked.
+func readAtOwner[A any](
+	ctx context.Context, c *Client, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
+) (answer *A, from *Client, err error) {
+	ctx, cancel := o.limit(ctx, c)
+	defer cancel()
+	if path == "" {
+		c = c.one
+	}
+	from = c.one
+	err = c.route(ctx, routed{op: op, path: path}, func(ctx context.Context, one *Client, _ time.Duration) (err error) {
+		from = one
+		answer, err = readOwn(ctx, one, op, path, o, frame, get)
+		return err
+	})
+	return answer, from, err
+}
+
+// readOwn sends a read to the client's own cluster.
+func readOwn[A any](
 	ctx context.Context, c *Client, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
 ) (*A, error) {
 	if o.wrong == "" {
@@ -90,11 +126,6 @@ func read[A any](
 	}
 	if o.wrong != "" {
 		return nil, &Error{Op: op, Err: ErrInvalid, Detail: o.wrong}
-	}
-	if o.timeout > 0 {
-		var cancel func()
-		ctx, cancel = c.withTimeout(ctx, o.timeout)
-		defer cancel()
 	}
 	send := func(l *link) (*A, error) {
 		q := newQuery(op, path)
@@ -139,13 +170,14 @@ func (l *List[T]) Read() ReadInfo { return l.read }
 
 // page is one page of a listing.
 type page[T any] struct {
-	items []T
-	read  *lockstepv1.ReadInfo
-	more  bool
+	items  []T
+	read   *lockstepv1.ReadInfo
+	more   bool
+	origin origin
 }
 
-// list returns the listing whose pages fetch returns. fetch gets the last item of the page before, or nil for the first page.
-func list[T, U any](convert func(T) U, fetch func(last T) (page[T], error)) *List[U] {
+// paged returns the listing whose pages fetch returns. fetch gets the last item of the page before, or nil for the first page.
+func paged[T, U any](convert func(T) U, fetch func(last T) (page[T], error)) *List[U] {
 	l := new(List[U])
 	l.items = func(yield func(U, error) bool) {
 		var last T
@@ -156,7 +188,7 @@ func list[T, U any](convert func(T) U, fetch func(last T) (page[T], error)) *Lis
 				yield(none, err)
 				return
 			}
-			l.read = readInfo(p.read)
+			l.read = p.origin.readInfo(p.read)
 			l.read.More = p.more
 			for _, last = range p.items {
 				if !yield(convert(last), nil) {
@@ -172,31 +204,34 @@ func list[T, U any](convert func(T) U, fetch func(last T) (page[T], error)) *Lis
 }
 
 // ListLocks lists the locks at and below prefix, ordered by path; "/" lists all. Each page is linearizable, but the
-// listing as a whole is not.
+// listing as a whole is not. In a federation it has each lock once, even if paths move meanwhile, or names a cluster that fails.
 //
 // Errors:
 //   - [ErrUnavailable]: no node answered in time, or its state is older than [ReadStale] allows ([ReasonTooStale]).
 //   - [ErrInvalid]: the prefix or an option is invalid.
 func (c *Client) ListLocks(ctx context.Context, prefix string, opts ...ReadOption) *List[LockInfo] {
 	options := readOptionsOf(opts)
-	return list(lockInfo, func(last *lockstepv1.Lock) (page[*lockstepv1.Lock], error) {
+	source := gathering[page[*lockstepv1.Lock]]{client: c, op: "list locks", prefix: prefix, options: options}
+	fetch := func(ctx context.Context, one *Client, last *lockstepv1.Lock) (page[*lockstepv1.Lock], error) {
 		m := &lockstepv1.ListLocks{Prefix: prefix, Consistency: options.consistency(), Limit: options.page, After: last.GetPath()}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}
-		l, err := read(ctx, c, "list locks", prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
-		return page[*lockstepv1.Lock]{l.GetLocks(), l.GetInfo(), l.GetMore()}, err
-	})
+		l, err := readOwn(ctx, one, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
+		return page[*lockstepv1.Lock]{items: l.GetLocks(), read: l.GetInfo(), more: l.GetMore()}, err
+	}
+	return listByPath(ctx, source, origin.lockInfo, fetch)
 }
 
-// ListSessions lists the sessions, ordered by ID. Otherwise it is like ListLocks.
+// ListSessions lists the sessions of the client's own cluster, ordered by ID; see [Client.Clusters]. Otherwise it is like ListLocks.
 func (c *Client) ListSessions(ctx context.Context, opts ...ReadOption) *List[SessionInfo] {
 	options := readOptionsOf(opts)
-	return list(sessionInfo, func(last *lockstepv1.SessionInfo) (page[*lockstepv1.SessionInfo], error) {
+	convert := func(m *lockstepv1.SessionInfo) SessionInfo { return c.origin().sessionInfo(m) }
+	return paged(convert, func(last *lockstepv1.SessionInfo) (page[*lockstepv1.SessionInfo], error) {
 		m := &lockstepv1.ListSessions{
 			Consistency: options.consistency(), Limit: options.page, After: last.GetSession(), WithoutLeases: options.noLeases,
 		}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: m}}
 		l, err := read(ctx, c, "list sessions", "", options, frame, (*lockstepv1.NodeFrame).GetSessionList)
-		return page[*lockstepv1.SessionInfo]{l.GetSessions(), l.GetInfo(), l.GetMore()}, err
+		return page[*lockstepv1.SessionInfo]{l.GetSessions(), l.GetInfo(), l.GetMore(), c.origin()}, err
 	})
 }
 
@@ -204,12 +239,14 @@ func (c *Client) ListSessions(ctx context.Context, opts ...ReadOption) *List[Ses
 // is listed at each of them. Otherwise it is like ListLocks.
 func (c *Client) ListWaiters(ctx context.Context, prefix string, opts ...ReadOption) *List[WaiterInfo] {
 	options := readOptionsOf(opts)
-	return list(waiterInfo, func(last *lockstepv1.Waiter) (page[*lockstepv1.Waiter], error) {
+	source := gathering[page[*lockstepv1.Waiter]]{client: c, op: "list waiters", prefix: prefix, options: options}
+	fetch := func(ctx context.Context, one *Client, last *lockstepv1.Waiter) (page[*lockstepv1.Waiter], error) {
 		m := &lockstepv1.ListWaiters{
 			Prefix: prefix, Consistency: options.consistency(), Limit: options.page, AfterPath: last.GetPath(), AfterWaiter: last.GetWaiter(),
 		}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: m}}
-		l, err := read(ctx, c, "list waiters", prefix, options, frame, (*lockstepv1.NodeFrame).GetWaiterList)
-		return page[*lockstepv1.Waiter]{l.GetWaiters(), l.GetInfo(), l.GetMore()}, err
-	})
+		l, err := readOwn(ctx, one, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetWaiterList)
+		return page[*lockstepv1.Waiter]{items: l.GetWaiters(), read: l.GetInfo(), more: l.GetMore()}, err
+	}
+	return listByPath(ctx, source, origin.waiterInfo, fetch)
 }

@@ -26,6 +26,8 @@ func TestEveryRefusalIsATypedError(t *testing.T) {
 		ReasonForbidden: "ReasonForbidden", ReasonLockout: "ReasonLockout",
 		ReasonLimit: "ReasonLimit", ErrTimeout: "ErrTimeout", ErrLost: "ErrLost",
 		ErrUnavailable: "ErrUnavailable", ErrOutcomeUnknown: "ErrOutcomeUnknown",
+		ReasonMoved: "ReasonMoved", ReasonMoving: "ReasonMoving", ReasonApart: "ReasonApart", ReasonSpread: "ReasonSpread",
+		ReasonRoutes: "ReasonRoutes",
 	}
 	page, err := os.ReadFile("../docs/refusals.md")
 	require.NoError(t, err)

@@ -109,10 +109,10 @@ type Rules struct {
 // as ListLocks.
 func (c *Client) ListRules(ctx context.Context, path string, opts ...ReadOption) *List[Rules] {
 	options := readOptionsOf(opts)
-	return list(rulesInfo, func(*lockstepv1.Rules) (page[*lockstepv1.Rules], error) {
+	return paged(rulesInfo, func(*lockstepv1.Rules) (page[*lockstepv1.Rules], error) {
 		m := &lockstepv1.ListRules{Path: path, Consistency: options.consistency()}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRules{ListRules: m}}
-		l, err := read(ctx, c, "list rules", path, options, frame, (*lockstepv1.NodeFrame).GetRuleList)
-		return page[*lockstepv1.Rules]{items: l.GetRules(), read: l.GetInfo()}, err
+		l, from, err := readAtOwner(ctx, c, "list rules", path, options, frame, (*lockstepv1.NodeFrame).GetRuleList)
+		return page[*lockstepv1.Rules]{items: l.GetRules(), read: l.GetInfo(), origin: from.origin()}, err
 	})
 }

@@ -53,19 +53,33 @@ type FoundLocks struct {
 func (c *Client) SearchLocks(ctx context.Context, s LockSearch, opts ...ReadOption) (*FoundLocks, error) {
 	options := readOptionsOf(opts)
 	options.wrong = cmp.Or(options.wrong, checkSearch(s.Skip, s.Limit, s.Path, s.Client, s.Host, s.After))
+	g := gathering[matches]{client: c, op: opSearch, prefix: s.Prefix, options: options}
+	g.fetch = func(ctx context.Context, one *Client, alone bool) (matches, error) {
+		search := one.searchAmong
+		if alone {
+			search = one.searchOwn
+		}
+		l, err := search(ctx, s, options)
+		return matches{l, alone}, err
+	}
+	shares, err := g.gather(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return mergeMatches(s, shares), nil
+}
+
+const opSearch = "search locks"
+
+// searchOwn searches the client's own cluster.
+func (c *Client) searchOwn(ctx context.Context, s LockSearch, options readOptions) (*lockstepv1.LockList, error) {
 	m := &lockstepv1.ListLocks{Prefix: s.Prefix, Consistency: options.consistency(), Limit: uint32(s.Limit), After: s.After}
 	m.Search = &lockstepv1.LockSearch{
 		Path: s.Path, Client: s.Client, Host: s.Host, Session: uint64(s.Session),
 		Order: lockstepv1.LockSearch_Order(s.Order), Skip: uint32(s.Skip),
 	}
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}
-	l, err := read(ctx, c, "search locks", s.Prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
-	if err != nil {
-		return nil, err
-	}
-	found := foundLocks(l)
-	found.Read.More = l.GetMore()
-	return found, nil
+	return readOwn(ctx, c, opSearch, s.Prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
 }
 
 // SessionOrder is the order of the sessions that a search finds. Ties are in the order of the numbers.
@@ -117,6 +131,8 @@ func (c *Client) SearchSessions(ctx context.Context, s SessionSearch, opts ...Re
 		return nil, err
 	}
 	found := foundSessions(l)
+	forEach(found.Sessions, c.origin().session)
+	c.origin().read(&found.Read)
 	found.Read.More = l.GetMore()
 	return found, nil
 }

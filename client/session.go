@@ -64,6 +64,8 @@ type Credential struct {
 	Session     SessionID `json:"session"`
 	Incarnation uint32    `json:"incarnation"`
 	Secret      []byte    `json:"secret"`
+	// Cluster is empty without a federation.
+	Cluster string `json:"cluster,omitempty"`
 }
 
 // SessionEvent is a change of a session's state.
@@ -144,7 +146,7 @@ func (s *Session) Events() <-chan SessionEvent {
 // Credential returns what another process needs to take the session over.
 func (s *Session) Credential() Credential {
 	return Credential{
-		Epoch: s.epoch, Session: s.id, Incarnation: s.incarnation, Secret: slices.Clone(s.secret),
+		Epoch: s.epoch, Session: s.id, Incarnation: s.incarnation, Secret: slices.Clone(s.secret), Cluster: string(s.client.origin()),
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine/routes"
 	"lockstep/internal/probe"
 )
 
@@ -35,6 +36,8 @@ type subscription struct {
 	// after is nil until the position is known.
 	after  *Position
 	listed []LockInfo
+	// table is that of WatchStarted, or nil.
+	table *routes.Table
 }
 
 type subscriptionState uint8
@@ -48,6 +51,7 @@ const (
 func (s *subscription) add(w *watch) {
 	s.watches[w] = struct{}{}
 	w.subscription = s
+	w.admitted = w.admitted || s.state == subscriptionRunning
 	if w.awaits != 0 {
 		w.hub.sendConfirmLocked()
 	}
@@ -56,6 +60,9 @@ func (s *subscription) add(w *watch) {
 // join adds a watch if the subscription delivers all that it needs, and reports whether that is so. s may be nil.
 func (s *subscription) join(w *watch) bool {
 	if s == nil || s.state == subscriptionListing || w.listing {
+		return false
+	}
+	if s.state == subscriptionRunning && !w.acceptsLocked(s.table) {
 		return false
 	}
 	if w.after != nil {
@@ -255,19 +262,23 @@ func (h *watchHub) endedLocked(s *subscription, end *lockstepv1.WatchEnded) {
 	h.forgetLocked(s)
 	fail := func(family error, reason Reason) {
 		for w := range s.watches {
-			w.failLocked(&Error{Err: family, Reason: reason, Detail: end.GetDetail()})
+			w.failLocked(&Error{Err: family, Reason: reason, Detail: end.GetDetail(), Limit: end.GetCluster()})
 		}
 	}
 	switch end.GetReason() {
 	case lockstepv1.WatchEnded_REASON_HISTORY_GONE:
 		probe.Reached(probe.ClientHistoryWasGone)
 		oldest := position(end.GetOldest())
+		h.link.client.origin().position(&oldest)
 		for w := range s.watches {
 			if !w.knowsLocked(oldest) {
 				w.gone, w.listing = &CompactedError{Oldest: oldest}, true
 			}
 		}
 	case lockstepv1.WatchEnded_REASON_TOO_SLOW:
+	case lockstepv1.WatchEnded_REASON_MOVED:
+		h.link.client.federated.Store(true)
+		fail(ErrInvalid, ReasonMoved)
 	case lockstepv1.WatchEnded_REASON_INVALID:
 		fail(ErrInvalid, "")
 	case lockstepv1.WatchEnded_REASON_FORBIDDEN:

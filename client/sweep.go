@@ -78,6 +78,7 @@ func (l *link) sweep(last sweepMode) sweepMode {
 		l.checkAt = now.Add(leaderCheckInterval)
 	}
 	sessions := slices.Collect(maps.Values(l.sessions))
+	stuck := n == nil || n.detector.dead() || unserved && l.breaker.unserved > 0
 	l.mu.Unlock()
 
 	if unserved && rejected == nil {
@@ -98,10 +99,14 @@ func (l *link) sweep(last sweepMode) sweepMode {
 			maxSilence = q
 		}
 	}
+	silent := n != nil && l.silent(n)
+	if r := l.client.router; r != nil && l.index == 0 {
+		r.sweep(l.client, stuck || silent)
+	}
 	if n == nil {
 		return sweepIdle
 	}
-	if l.silent(n) {
+	if silent {
 		probe.Reached(probe.ClientNodeFellSilent)
 		l.seek(n, searchGoal{silent: true, why: fmt.Errorf("node %s is not answering requests", n.node())})
 	}

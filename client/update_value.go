@@ -53,9 +53,5 @@ func (c *Client) compareAndSet(ctx context.Context, path string, grant *Grant, o
 	if grant != nil {
 		return grant.SetValue(ctx, data, IfVersion(old))
 	}
-	s, err := c.defaultSession.get(ctx, c)
-	if err != nil {
-		return 0, err
-	}
-	return s.SetValue(ctx, path, data, IfVersion(old))
+	return c.SetValue(ctx, path, data, IfVersion(old))
 }

@@ -52,33 +52,41 @@ func (t LogTime) Sub(u LogTime) time.Duration { return time.Duration(t - u) }
 type Position point.Point
 
 // Compare returns -1, 0 or +1 if p is before, equal to or after q. Both must come from the same
-// namespace.
+// cluster.
 func (p Position) Compare(q Position) int { return point.Point(p).Compare(point.Point(q)) }
+
+// Cluster returns the cluster to whose history the position belongs. It is empty without a federation.
+func (p Position) Cluster() string { return point.Point(p).Cluster() }
 
 // String returns the position as text for ParsePosition.
 func (p Position) String() string {
 	at := point.Point(p)
-	if at.N() == ^uint32(0) {
-		return strconv.FormatUint(at.Index(), 10)
+	text := strconv.FormatUint(at.Index(), 10)
+	if at.N() != ^uint32(0) {
+		text += fmt.Sprintf(".%d", at.N())
 	}
-	return fmt.Sprintf("%d.%d", at.Index(), at.N())
+	if at.Cluster() != "" {
+		text += "@" + at.Cluster()
+	}
+	return text
 }
 
 // ParsePosition parses the result of String.
 func ParsePosition(s string) (Position, error) {
-	index, n, dotted := strings.Cut(s, ".")
+	numbers, cluster, _ := strings.Cut(s, "@")
+	index, n, dotted := strings.Cut(numbers, ".")
 	i, err := strconv.ParseUint(index, 10, 64)
 	if err != nil {
 		return Position{}, invalid("", "position %q is not index.n", s)
 	}
 	if !dotted {
-		return Position(point.At(i, ^uint32(0))), nil
+		return Position(point.At(i, ^uint32(0)).In(cluster)), nil
 	}
 	m, err := strconv.ParseUint(n, 10, 32)
 	if err != nil {
 		return Position{}, invalid("", "position %q is not index.n", s)
 	}
-	return Position(point.At(i, uint32(m))), nil
+	return Position(point.At(i, uint32(m)).In(cluster)), nil
 }
 
 // MarshalText implements encoding.TextMarshaler.

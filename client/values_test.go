@@ -30,7 +30,7 @@ func TestPositionsAreOpaque(t *testing.T) {
 	for method := range position.Methods() {
 		methods = append(methods, method.Name)
 	}
-	assert.Equal(t, []string{"Compare", "MarshalText", "String", "UnmarshalText"}, methods)
+	assert.Equal(t, []string{"Cluster", "Compare", "MarshalText", "String", "UnmarshalText"}, methods)
 	for _, field := range reflect.VisibleFields(position.Elem()) {
 		assert.False(t, field.IsExported(), field.Name)
 	}

@@ -40,6 +40,8 @@ type BlockingLock struct {
 	// Deadlock is set if the lock is part of a cycle. Repeated marks where the cycle returns to the root.
 	Deadlock bool `json:"deadlock,omitempty"`
 	Repeated bool `json:"repeated,omitempty"`
+	// Cluster is as in LockInfo.
+	Cluster string `json:"cluster,omitempty"`
 }
 
 // BlockedRequest is a waiting request in a [WaitGraph].
@@ -59,9 +61,13 @@ func (c *Client) WaitGraph(ctx context.Context, prefix string, limit int, opts .
 	options.wrong = cmp.Or(options.wrong, checkSearch(0 /* skip */, limit))
 	m := &lockstepv1.GetWaitGraph{Prefix: prefix, Consistency: options.consistency(), Limit: uint32(limit)}
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetWaitGraph{GetWaitGraph: m}}
-	g, err := read(ctx, c, "get the wait graph", prefix, options, frame, (*lockstepv1.NodeFrame).GetWaitGraph)
+	g := gathering[*lockstepv1.WaitGraph]{client: c, op: "get the wait graph", prefix: prefix, options: options}
+	g.fetch = func(ctx context.Context, one *Client, _ bool) (*lockstepv1.WaitGraph, error) {
+		return readOwn(ctx, one, g.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetWaitGraph)
+	}
+	shares, err := g.gather(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return waitGraph(g), nil
+	return mergeWaitGraphs(shares, limit), nil
 }

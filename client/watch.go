@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/jonboulle/clockwork"
+
+	"lockstep/engine/routes"
 )
 
 // Watch yields the events of the locks at and below prefix, in the order of each namespace, without
@@ -22,13 +24,16 @@ import (
 //
 // Watches of one client with the same prefix and the same WatchExact share one subscription, and count as one towards quotas. While
 // they fetch a listing or earlier events, they need another one.
+//
+// In a federation, the events of several clusters are merged, in order for each lock. Such a watch cannot begin at a position, and its
+// listings wait for all clusters; WatchConfirm names a silent one. When paths move, Watch yields a *CompactedError.
 func (c *Client) Watch(ctx context.Context, prefix string, opts ...WatchOption) iter.Seq2[Event, error] {
 	options := watchOptions{wrong: checkString("the prefix", prefix)}
 	for _, o := range opts {
 		o(&options)
 	}
 	return func(yield func(Event, error) bool) {
-		w := c.reader.watches.add(prefix, options)
+		w := &routedWatch{client: c, prefix: prefix, options: options, source: c.startWatch(prefix, options, nil)}
 		defer w.stop()
 		for {
 			item, ok := w.next(ctx)
@@ -59,6 +64,10 @@ type watch struct {
 	// confirmTimer is nil without WatchConfirm.
 	confirmTimer    clockwork.Timer
 	confirmInterval time.Duration
+	// expects reports whether a cluster with this table has the paths that the router wants from it. untrack tells the router of the
+	// end. Both are nil for a watch that is bound to its cluster.
+	expects func(*routes.Table) bool
+	untrack func()
 
 	// Guarded by watchHub.mu.
 
@@ -75,6 +84,8 @@ type watch struct {
 	items   []watchItem
 	// awaits is the lowest number of a confirmation that the watch accepts, 0 if it waits for none.
 	awaits uint64
+	// admitted is set once the watch has had a subscription with the expected paths.
+	admitted bool
 	// stalled is set when the buffer was full. The watch continues when the loop has caught up.
 	stalled bool
 	stopped bool
@@ -118,6 +129,9 @@ func (w *watch) take() (item watchItem, found bool) {
 }
 
 func (w *watch) putLocked(item watchItem) {
+	if item.err == nil {
+		w.hub.link.client.origin().event(&item.event)
+	}
 	w.items = append(w.items, item)
 	select {
 	case w.changed <- struct{}{}:
@@ -136,6 +150,9 @@ func (w *watch) failLocked(why error) {
 func (w *watch) stop() {
 	if w.confirmTimer != nil {
 		w.confirmTimer.Stop()
+	}
+	if w.untrack != nil {
+		w.untrack()
 	}
 	w.hub.remove(w)
 }
@@ -174,11 +191,8 @@ func (w *watch) listedLocked(listing Event) {
 		listing.Locks = append(listing.Locks, l.Clone())
 	}
 	if w.gone != nil {
-		w.gone.Locks = listing.Locks
-		w.gone.Position = listing.Position
-		w.gone.Time = listing.Time
-		w.gone.Clock = listing.Clock
-		w.putLocked(watchItem{err: w.gone})
+		w.hub.link.client.origin().event(&listing)
+		w.putLocked(watchItem{err: w.gone.with(listing)})
 	} else {
 		w.putLocked(watchItem{event: listing})
 	}

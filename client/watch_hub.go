@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -53,6 +54,7 @@ func (h *watchHub) add(prefix string, o watchOptions) *watch {
 		h.topics[key] = &topic{scope: key, watches: make(map[*watch]struct{})}
 	}
 	w := &watch{hub: h, topic: h.topics[key], after: o.after, replaying: o.after != nil, listing: o.listing, changed: make(chan struct{}, 1)}
+	w.expects, w.changed = o.expects, cmp.Or(o.changed, w.changed)
 	w.topic.watches[w] = struct{}{}
 	if o.confirm > 0 {
 		w.confirmTimer, w.confirmInterval = h.link.client.mono().NewTimer(0), o.confirm
@@ -60,6 +62,8 @@ func (h *watchHub) add(prefix string, o watchOptions) *watch {
 	switch {
 	case o.wrong != "":
 		w.failLocked(invalid("watch", "%s", o.wrong))
+	case o.failure != nil:
+		w.failLocked(o.failure)
 	case h.closed:
 		w.failLocked(&Error{Err: ErrUnavailable, Reason: ReasonClosed})
 	}
@@ -237,8 +241,8 @@ func (h *watchHub) received(n *conn, f *lockstepv1.WatchFrame) {
 	case f.GetUnconfirmed() != nil:
 		h.unconfirmedLocked(f.GetUnconfirmed())
 	case s == nil:
-	case f.GetStarted() != nil && s.state == subscriptionStarting:
-		h.runLocked(s, position(f.GetStarted().GetPosition()))
+	case f.GetStarted() != nil:
+		h.startedLocked(s, f.GetStarted())
 	case f.GetListing() != nil && s.state == subscriptionListing:
 		h.listedLocked(s, f.GetListing())
 	case f.GetEvents() != nil:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
@@ -71,6 +72,26 @@ func (g *Grant) SetValue(ctx context.Context, data []byte, opts ...ValueOption) 
 //   - [ErrNotPermitted]: the client lacks the right to write the value.
 //   - [ErrOutcomeUnknown], [ErrSessionExpired]: the change may have taken effect.
 func (s *Session) SetValue(ctx context.Context, path string, data []byte, opts ...ValueOption) (Version, error) {
+	var version Version
+	err := s.route(ctx, routed{op: opWrite, path: path}, func(time.Duration) (err error) {
+		version, err = s.setValue(ctx, path, data, opts)
+		return err
+	})
+	return version, err
+}
+
+// SetValue is like [Session.SetValue], in the client's default session.
+func (c *Client) SetValue(ctx context.Context, path string, data []byte, opts ...ValueOption) (Version, error) {
+	var version Version
+	err := c.writeAtOwner(ctx, opWrite, path, func(s *Session) (err error) {
+		version, err = s.setValue(ctx, path, data, opts)
+		return err
+	})
+	return version, err
+}
+
+// setValue makes one request.
+func (s *Session) setValue(ctx context.Context, path string, data []byte, opts []ValueOption) (Version, error) {
 	msg := &lockstepv1.SetValue{Path: path, Data: slices.Clone(data)}
 	o := valueOptions{msg: msg}
 	for _, set := range opts {

@@ -12,6 +12,9 @@ import (
 
 // Client sends the requests of operators. It is safe for concurrent use. It has no state of its own, so it is cheap to
 // create and need not be closed.
+//
+// In a federation, Revoke, Break, Free, History and ListLeftovers go to the cluster that owns their path now. All other requests, and
+// those about "/" or a spread namespace, are for the client's own cluster: [client.Client.Clusters] returns the others.
 type Client struct{ backend backend }
 
 // New returns a Client that uses the connections and the default session of c.
@@ -33,8 +36,14 @@ type backend interface {
 	Write(
 		ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
 	) (*lockstepv1.NodeFrame, error)
-	// Session returns the session of Write.
-	Session(ctx context.Context) (*client.Session, error)
+	// WriteAtOwner is like Write, but follows the path to its cluster unless the session is explicit.
+	WriteAtOwner(
+		ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
+	) (*lockstepv1.NodeFrame, error)
+	// Holder writes values as WriteAtOwner does.
+	Holder() client.Holder
+	// Owner returns the client of the cluster that owns a prefix. For "/" and a spread namespace, that is the client's own cluster.
+	Owner(ctx context.Context, prefix string) (*client.Client, error)
 
 	// Status, Backup and Report open connections of their own.
 	Status(ctx context.Context, endpoint string) (*lockstepv1.Status, error)

@@ -134,6 +134,11 @@ func (a *Client) History(ctx context.Context, q HistoryQuery) (*History, error) 
 	if err := a.backend.CheckString(op, "the principal", q.Principal); err != nil {
 		return all, err
 	}
+	owner, err := a.backend.Owner(ctx, q.Prefix)
+	if err != nil {
+		return all, err
+	}
+	a = New(owner)
 	for {
 		m.Limit = uint32(q.Limit - len(all.Records))
 		f, err := a.backend.Read(ctx, op, q.Prefix, nil, func(*lockstepv1.Consistency, uint32) *lockstepv1.ClientFrame { return frame })

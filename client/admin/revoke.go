@@ -57,10 +57,11 @@ func (a *Client) revoke(ctx context.Context, op string, m *lockstepv1.Revoke, op
 	if err != nil {
 		return Revocation{}, err
 	}
-	f, err := a.backend.Write(ctx, op, m.GetPath(), false /* withdraw */, func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+	build := func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
 		m.Header = h
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Revoke{Revoke: m}}
-	})
+	}
+	f, err := a.backend.WriteAtOwner(ctx, op, m.GetPath(), false /* withdraw */, build)
 	answer, err := expect(op, f.GetRevoked(), err)
 	return Revocation{Ended: err == nil && answer.GetNumber() == 0, Number: answer.GetNumber()}, err
 }

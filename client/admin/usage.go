@@ -76,6 +76,11 @@ func (a *Client) ListLeftovers(
 	if err := a.backend.CheckString(op, "the principal", principal); err != nil {
 		return nil, client.ReadInfo{}, err
 	}
+	owner, err := a.backend.Owner(ctx, prefix)
+	if err != nil {
+		return nil, client.ReadInfo{}, err
+	}
+	a = New(owner)
 	var all []Leftover
 	var last *lockstepv1.Leftover
 	for {
@@ -105,10 +110,7 @@ func (a *Client) Free(ctx context.Context, l Leftover) error {
 		_, err := a.Revoke(ctx, l.Path, l.Token)
 		return err
 	case LeftoverValue:
-		s, err := a.backend.Session(ctx)
-		if err == nil {
-			_, err = s.SetValue(ctx, l.Path, nil)
-		}
+		_, err := a.backend.Holder().SetValue(ctx, l.Path, nil)
 		return err
 	case LeftoverRules:
 		return a.SetRules(ctx, l.Path, RuleNone())

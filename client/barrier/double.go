@@ -29,7 +29,8 @@ type Inside struct {
 	at      client.Position
 }
 
-// Enter waits until n participants are there, including this one. If ctx ends first, this participant no longer counts.
+// Enter waits until n participants are there, including this one. If ctx ends first, this participant no longer counts. s may be nil,
+// for the default session of c, which follows the barrier to any cluster of a federation.
 //
 // Errors:
 //   - [client.ErrTimeout]: ctx ended.
@@ -43,27 +44,48 @@ func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) 
 			Op: "enter", Path: d.path, Err: client.ErrInvalid, Detail: fmt.Sprintf("the barrier is for %d participants: want at least 1", d.n),
 		}
 	}
+	for tries := 0; ; tries++ {
+		owner, err := c.For(ctx, d.path)
+		if err != nil {
+			return nil, err
+		}
+		var holder client.Holder = owner
+		if s != nil {
+			holder = s
+		}
+		in := &Inside{c: c, present: map[client.Token]bool{}}
+		err = d.enter(ctx, in, owner, holder)
+		if err == nil {
+			return in, nil
+		}
+		if s != nil || owner == c || in.grant != nil || !errors.Is(err, client.ReasonMoved) || !c.Backoff(ctx, tries) {
+			return nil, err
+		}
+	}
+}
+
+// enter watches and arrives in one cluster. The barrier cannot move while a participant is there.
+func (d Double) enter(ctx context.Context, in *Inside, c *client.Client, holder client.Holder) error {
 	// The watch starts before this participant arrives, so that it cannot miss the moment at which
 	// all are there.
 	listen, stop := context.WithCancel(ctx)
 	defer stop()
-	in := &Inside{c: c, present: map[client.Token]bool{}}
 	for e, err := range c.Watch(listen, d.path, client.WatchExact(), client.WatchListing()) {
 		if err != nil {
-			return nil, errors.Join(err, in.withdraw(ctx))
+			return errors.Join(err, in.withdraw(ctx))
 		}
 		in.apply(e)
 		if in.grant == nil {
-			in.grant, err = s.Lock(d.path, client.WithMode(client.ModeShared)).Acquire(ctx)
+			in.grant, err = holder.Acquire(ctx, d.path, client.WithMode(client.ModeShared))
 			if err != nil {
-				return nil, err
+				return err
 			}
 		}
 		if in.present[in.grant.Token()] && len(in.present) >= d.n {
-			return in, nil
+			return nil
 		}
 	}
-	return nil, errors.Join(ended(ctx), in.withdraw(ctx))
+	return errors.Join(ended(ctx), in.withdraw(ctx))
 }
 
 // withdraw withdraws a participant that could not enter.

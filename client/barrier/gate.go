@@ -19,8 +19,8 @@ func NewGate(path string) Gate { return Gate{path} }
 
 // Close closes the gate. Closing a closed gate has no effect. It returns the same errors as
 // client.Session.SetValue.
-func (g Gate) Close(ctx context.Context, s *client.Session) error {
-	_, err := s.SetValue(ctx, g.path, []byte(closed), client.IfVersion(0))
+func (g Gate) Close(ctx context.Context, holder client.Holder) error {
+	_, err := holder.SetValue(ctx, g.path, []byte(closed), client.IfVersion(0))
 	if errors.Is(err, client.ReasonValueChanged) {
 		return nil
 	}
@@ -28,8 +28,8 @@ func (g Gate) Close(ctx context.Context, s *client.Session) error {
 }
 
 // Open opens the gate for everybody who waits and everybody who comes later.
-func (g Gate) Open(ctx context.Context, s *client.Session) error {
-	_, err := s.SetValue(ctx, g.path, nil)
+func (g Gate) Open(ctx context.Context, holder client.Holder) error {
+	_, err := holder.SetValue(ctx, g.path, nil)
 	return err
 }
 

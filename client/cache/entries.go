@@ -45,7 +45,7 @@ type entry struct {
 	// locks is ordered by path.
 	locks []client.LockInfo
 	// at is the position of the read, or of its first page.
-	at    client.Position
+	at    positions
 	bytes int
 }
 
@@ -115,8 +115,8 @@ func (s *entries) put(e *entry) {
 }
 
 // dropBefore removes the entry of a key if it was read before a position.
-func (s *entries) dropBefore(k key, at client.Position) {
-	if element := s.byKey[k]; element != nil && element.Value.(*entry).at.Compare(at) < 0 {
+func (s *entries) dropBefore(k key, at positions) {
+	if element := s.byKey[k]; element != nil && !element.Value.(*entry).at.reach(at) {
 		s.remove(element)
 	}
 }

@@ -12,13 +12,13 @@ type load struct {
 	done chan struct{}
 	entry
 	// last is the position of the last page.
-	last client.Position
+	last positions
 	err  error
 
 	// Guarded by Cache.mu.
 
 	// outdatedBefore is the position that the answer must have to be kept.
-	outdatedBefore client.Position
+	outdatedBefore positions
 	// unwatched is set if the watch may have missed events after the answer.
 	unwatched bool
 }
@@ -51,7 +51,7 @@ func (k *Cache) fetch(l *load, maxBytes int) error {
 			return err
 		}
 		if len(l.locks) == 0 {
-			l.at = listing.Read().Position
+			l.at = positionsOf(listing.Read())
 		}
 		if l.key.covers(key{path: lock.Path}) {
 			l.add(lock)
@@ -65,7 +65,7 @@ func (k *Cache) fetch(l *load, maxBytes int) error {
 		err.Reason = ErrTooLarge
 		return err
 	}
-	l.last = listing.Read().Position
+	l.last = positionsOf(listing.Read())
 	if len(l.locks) == 0 {
 		l.at = l.last
 	}
@@ -84,14 +84,14 @@ func (k *Cache) finish(l *load) {
 	}
 	// The watch may be behind this answer, and later answers must not go back.
 	k.supersedeLocked(l.key, l.last)
-	current := l.at.Compare(l.outdatedBefore) >= 0
+	current := l.at.reach(l.outdatedBefore)
 	if current && !l.unwatched {
 		k.entries.put(&l.entry)
 	}
 }
 
 // supersedeLocked drops all that overlaps a key, and is older than an event or an answer about it.
-func (k *Cache) supersedeLocked(newer key, at client.Position) {
+func (k *Cache) supersedeLocked(newer key, at positions) {
 	k.outdateLocked(newer, at)
 	for path := range upwards(newer.path) {
 		k.outdateLocked(key{path: path, subtree: true}, at)
@@ -112,10 +112,10 @@ func (k *Cache) supersedeLocked(newer key, at client.Position) {
 }
 
 // outdateLocked makes sure that no answer for a key from before a position is kept.
-func (k *Cache) outdateLocked(of key, at client.Position) {
+func (k *Cache) outdateLocked(of key, at positions) {
 	k.entries.dropBefore(of, at)
-	if l := k.loads[of]; l != nil && l.outdatedBefore.Compare(at) < 0 {
-		l.outdatedBefore = at
+	if l := k.loads[of]; l != nil {
+		l.outdatedBefore = l.outdatedBefore.raise(at...)
 	}
 }
 

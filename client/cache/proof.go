@@ -23,9 +23,11 @@ type proof struct {
 	number     uint64
 	span       validity.Span
 	aclVersion uint64
-	// failure is why the last watch has ended, at failedAt.
+	// failure is why the last watch has ended, at failedAt. It is nil after a move.
 	failure  error
 	failedAt time.Time
+	// ended counts the watches that have ended. Each has its own numbers.
+	ended uint64
 	// changed is closed and replaced after each confirmation and failure.
 	changed chan struct{}
 }
@@ -49,19 +51,21 @@ func (k *Cache) Sync(ctx context.Context) error {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.life.Err() != nil {
-		return context.Cause(k.life)
-	}
-	k.askLocked()
-	for p, number := &k.proof, k.proof.asked; p.number < number; {
-		if p.confirm == nil {
+	for p := &k.proof; k.life.Err() == nil; {
+		k.askLocked()
+		for number, ended := p.asked, p.ended; p.ended == ended; {
+			if p.number >= number {
+				return nil
+			}
+			if !k.waitLocked(ctx, p.changed, timeout) {
+				return unanswered(ctx, op, k.prefix)
+			}
+		}
+		if p.failure != nil {
 			return p.failure
 		}
-		if !k.waitLocked(ctx, p.changed, timeout) {
-			return unanswered(ctx, op, k.prefix)
-		}
 	}
-	return nil
+	return context.Cause(k.life)
 }
 
 // awaitProofLocked reports whether the entries may be used now. It renews the proof in time, and waits a little if that has lapsed.
@@ -113,7 +117,7 @@ func (k *Cache) watchLocked() {
 			case confirmed != nil:
 				k.confirmedLocked(confirmed.Number, confirmed.Sent, confirmed.ACLVersion)
 			case event.Path != "":
-				k.supersedeLocked(key{path: event.Path}, event.Position)
+				k.supersedeLocked(key{path: event.Path}, positions{event.Position})
 			}
 			k.mu.Unlock()
 		}
@@ -133,6 +137,9 @@ func (k *Cache) confirmedLocked(number uint64, sent validity.Reading, aclVersion
 
 func (k *Cache) watchEndedLocked(why error) {
 	k.dropAllLocked()
-	k.proof = proof{failure: why, failedAt: k.client.CacheBackend().Clock().Now(), changed: k.proof.changed}
+	k.proof = proof{failure: why, failedAt: k.client.CacheBackend().Clock().Now(), ended: k.proof.ended + 1, changed: k.proof.changed}
+	if errors.Is(why, client.ReasonMoving) {
+		k.proof.failure = nil // the next watch can begin at once
+	}
 	k.proof.notify()
 }

@@ -28,7 +28,7 @@ func awaitWriter(ctx context.Context, c *client.Client, lease *client.Lease) boo
 			options = append(options, client.WatchExact())
 		}
 		watches.Go(func() {
-			for e, err := range c.Watch(ctx, path, options...) {
+			for e, err := range c.CacheBackend().ClientOf(lease).Watch(ctx, path, options...) {
 				if errors.Is(err, client.ReasonCompacted) || err == nil && disturbs(e, own) {
 					yield()
 				}

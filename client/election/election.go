@@ -10,15 +10,15 @@ import (
 
 // Election is an election for one role, which one candidate at a time has.
 type Election struct {
-	session *client.Session
+	holder  client.Holder
 	path    string
 	options []client.LockOption
 }
 
-// New returns the election at path for the candidates of one session. The options apply to the lock: for example
+// New returns the election at path for the candidates of a client or session. The options apply to the lock: for example
 // client.WithHold limits a term, and client.WithLockDelay adds a pause after a leader was lost.
-func New(session *client.Session, path string, options ...client.LockOption) *Election {
-	return &Election{session: session, path: path, options: options}
+func New(holder client.Holder, path string, options ...client.LockOption) *Election {
+	return &Election{holder: holder, path: path, options: options}
 }
 
 // Term is the time during which a candidate leads.
@@ -31,7 +31,7 @@ func (e *Election) Campaign(ctx context.Context, proclamation []byte) (*Term, er
 	if len(proclamation) == 0 {
 		return nil, errEmptyProclamation
 	}
-	grant, err := e.session.Lock(e.path, e.options...).Acquire(ctx)
+	grant, err := e.holder.Acquire(ctx, e.path, e.options...)
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,8 @@ const (
 	gateName = ".gate"
 	// nameWait outlasts a session with the default TTL, and a change of leader.
 	nameWait = 20 * time.Second
+
+	spreadGroup = "the group is a spread namespace, but its members need one cluster: use a path below it as the group"
 )
 
 // ErrNameInUse is returned by Join if another process keeps the name.
@@ -109,6 +111,9 @@ func (m *Membership) passGate(ctx context.Context, change func() error, opts ...
 	gate := m.grant.Session().Lock(path.Dir(m.grant.Path())+"/"+gateName, client.WithMode(client.ModeShared))
 	for tries := 0; ; tries++ {
 		err := gate.Do(ctx, func(context.Context, *client.Grant) error { return change() }, opts...)
+		if errors.Is(err, client.ReasonMoved) && m.grant.Held() {
+			return &client.Error{Op: "pass", Path: gate.Path(), Err: client.ErrInvalid, Reason: client.ReasonApart, Detail: spreadGroup}
+		}
 		if !errors.Is(err, client.ReasonDeadlock) || !m.client.Backoff(ctx, tries) {
 			return err
 		}

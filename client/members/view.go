@@ -71,6 +71,7 @@ func List(ctx context.Context, c *client.Client, group string, opts ...client.Re
 
 // Watch yields a view of the group, and another one after each change, with rising positions. The first view may lag behind the
 // leader. After a gap in the history, Watch continues with the present view. It ends, and fails otherwise, as client.Client.Watch does.
+// In a federation, the positions begin anew when the group moves to another cluster.
 func Watch(ctx context.Context, c *client.Client, group string) iter.Seq2[View, error] {
 	return func(yield func(View, error) bool) {
 		r := rosterOf(group, nil)

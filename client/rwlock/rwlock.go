@@ -10,15 +10,15 @@ import (
 
 // RW is a read-write lock. It is safe for concurrent use: each call has a different owner.
 type RW struct {
-	session *client.Session
+	holder  client.Holder
 	path    string
 	options []client.LockOption
 }
 
-// New returns the read-write lock at path. The options apply to the lock, except its mode and
+// New returns the read-write lock at path, for a client or a session. The options apply to the lock, except its mode and
 // owner.
-func New(session *client.Session, path string, options ...client.LockOption) *RW {
-	return &RW{session: session, path: path, options: options}
+func New(holder client.Holder, path string, options ...client.LockOption) *RW {
+	return &RW{holder: holder, path: path, options: options}
 }
 
 // Func is a function to run while the lock is held. Its context ends when the grant is no longer
@@ -34,7 +34,7 @@ func (rw *RW) Write(ctx context.Context, fn Func) error {
 }
 
 func (rw *RW) do(ctx context.Context, m client.Mode, fn Func) error {
-	return rw.session.Lock(rw.path, append(slices.Clip(rw.options), client.WithMode(m))...).Do(ctx, fn)
+	return rw.holder.Do(ctx, rw.path, fn, append(slices.Clip(rw.options), client.WithMode(m))...)
 }
 
 // Update runs read as a reader. If read returns true, Update runs write as the only holder. Nobody

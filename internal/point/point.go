@@ -9,10 +9,18 @@ import "cmp"
 type Point struct {
 	index uint64
 	n     uint32
+	// cluster has the log. It is empty without a federation.
+	cluster string
 }
 
 // At returns the point of event n at an index.
-func At(index uint64, n uint32) Point { return Point{index, n} }
+func At(index uint64, n uint32) Point { return Point{index: index, n: n} }
+
+// In returns the same point in the log of a cluster.
+func (p Point) In(cluster string) Point { return Point{p.index, p.n, cluster} }
+
+// Cluster returns the name that In has set.
+func (p Point) Cluster() string { return p.cluster }
 
 // Index returns the index in the log.
 func (p Point) Index() uint64 { return p.index }

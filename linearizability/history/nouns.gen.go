@@ -194,6 +194,7 @@ type Result struct {
 	RetryAfter    time.Duration  `json:"retry_after_ns,omitzero"`
 	Position      Position       `json:"position,omitzero"`
 	Age           uint64         `json:"age,omitzero"`
+	Federated     bool           `json:"federated,omitzero"`
 	Session       uint64         `json:"session,omitzero"`
 	Incarnation   uint32         `json:"incarnation,omitzero"`
 	TTL           time.Duration  `json:"ttl_ns,omitzero"`

@@ -1,0 +1,206 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+const (
+	// quickRetries is how often a request is repeated at short intervals during a move. They cover the default pause of a mover.
+	quickRetries = 64
+	// maxQuickBackoff caps the growth of these intervals.
+	maxQuickBackoff = 3
+	// unconfirmed is the Limit of ReasonMoving from a cluster that is new, wiped or restored.
+	unconfirmed = "unconfirmed"
+)
+
+// errRerouted ends an attempt that must be repeated with the present table.
+var errRerouted = &Error{Err: ErrInvalid, Reason: ReasonMoved}
+
+// routed is a request on its way to the cluster that serves its path.
+type routed struct {
+	op, path string
+	// wait is the caller's limit, as in WithWait. With 0, the request is repeated for the RequestTimeout.
+	wait time.Duration
+	// stays is set if no other cluster may get the request while its outcome is in doubt.
+	stays bool
+
+	began time.Time
+	// tries counts the attempts that were refused.
+	tries      int
+	redirected bool
+}
+
+// routing reports whether the client sends requests to other clusters than its own.
+func (c *Client) routing() bool { return c.router != nil && c != c.one }
+
+// owner returns the client to which the table sends a path.
+func (c *Client) owner(path string) (*Client, error) {
+	if !c.routing() {
+		return c.one, nil
+	}
+	return c.router.client(c.router.routes().Find(path).Cluster)
+}
+
+// route calls try with the client of the path's owner and the rest of the wait, until a cluster decides the request. A client that is
+// bound to one cluster only waits for the end of a move.
+func (c *Client) route(ctx context.Context, q routed, try func(ctx context.Context, one *Client, wait time.Duration) error) error {
+	q.began = c.mono().Now()
+	for wait := q.wait; ; wait = q.remaining(c) {
+		one, err := c.owner(q.path)
+		if err != nil {
+			return withOp(q.op, q.path, err)
+		}
+		err = c.attempt(ctx, one, q, func(ctx context.Context) error { return try(ctx, one, wait) })
+		if !c.follow(ctx, one, q.path, err) {
+			return one.blame(err)
+		}
+		if err := q.pause(ctx, c, one.blame(err)); err != nil {
+			return err
+		}
+	}
+}
+
+// attempt calls try. It returns errRerouted if the cluster is silent, and the path turns out to be elsewhere.
+func (c *Client) attempt(ctx context.Context, one *Client, q routed, try func(context.Context) error) error {
+	if !c.routing() || !c.router.active() {
+		return try(ctx)
+	}
+	r, path := c.router, q.path
+	interruptible, cancel := context.WithCancel(withoutDetachedGrants(ctx))
+	defer cancel()
+	defer r.track(&pendingRequest{at: one, needed: func() bool { return r.leadsTo(one, path) }, interrupt: cancel})()
+	var err error
+	switch {
+	case !q.stays:
+		err = try(interruptible)
+	case !one.connected():
+		err = one.awaitConnection(interruptible, q)
+	}
+	if q.stays && err == nil {
+		return try(ctx)
+	}
+	if err != nil && interruptible.Err() != nil && ctx.Err() == nil {
+		return errRerouted
+	}
+	return err
+}
+
+// awaitConnection returns nil once the cluster has answered. Until then, a request that was not sent can still go elsewhere.
+func (c *Client) awaitConnection(ctx context.Context, q routed) error {
+	if err := c.links[0].breaker.refuse(ctx, q.op, q.path, q.wait); err != nil && q.op == "acquire" {
+		return err
+	}
+	probe := newQuery(q.op, q.path)
+	probe.frame.Body = &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}
+	_, err := ask(ctx, c.links[0], probe, wholeFrame)
+	return err
+}
+
+// follow reports whether an attempt has failed because of the routes and can be repeated. If so, it brings the table up to date.
+func (c *Client) follow(ctx context.Context, one *Client, path string, err error) bool {
+	refusal, is := errors.AsType[*Error](err)
+	switch r := c.router; {
+	case !is || r == nil:
+		return false
+	case refusal.Reason == ReasonMoving:
+		if refusal.Limit == unconfirmed && c.routing() {
+			r.suspect(one)
+		}
+		return true
+	case refusal.Reason == ReasonMoved && c.routing():
+		outdated := func() bool { return r.leadsTo(one, path) }
+		if outdated() {
+			r.refresh(ctx, one, outdated)
+		}
+		if outdated() {
+			r.suspect(one)
+		}
+		return true
+	}
+	return false
+}
+
+// remaining returns the rest of the wait. A wait never turns into a try, which would fail with another error.
+func (q *routed) remaining(c *Client) time.Duration {
+	if q.wait <= 0 {
+		return q.wait
+	}
+	return max(q.wait-c.mono().Since(q.began), time.Millisecond)
+}
+
+// pause waits before the next attempt. It returns an error if the time of the request is over. why is the *Error of the last one.
+func (q *routed) pause(ctx context.Context, c *Client, why error) error {
+	refusal, _ := errors.AsType[*Error](why)
+	if refusal.Reason == ReasonMoved && !q.redirected {
+		q.redirected = true
+		return nil
+	}
+	if q.tries == quickRetries {
+		c.log.Warn("still waiting for a cluster to serve a path", "why", q.unserved(ctx, refusal))
+	}
+	length := max(refusal.RetryAfter, c.backoffFor(max(min(q.tries, maxQuickBackoff), q.tries-quickRetries)))
+	q.tries++
+	limit := q.wait
+	if limit == 0 {
+		limit = c.cfg.RequestTimeout
+	}
+	rest := limit - c.mono().Since(q.began)
+	if limit > 0 && rest <= 0 {
+		return q.unserved(ctx, refusal)
+	}
+	if limit > 0 {
+		length = min(length, rest)
+	}
+	timer := c.mono().NewTimer(length)
+	defer timer.Stop()
+	select {
+	case <-timer.Chan():
+		return nil
+	case <-c.ctx.Done():
+		return withOp(q.op, q.path, context.Cause(c.ctx))
+	case <-ctx.Done():
+		return q.unserved(ctx, refusal)
+	}
+}
+
+// unserved returns the error of a request whose time has ended during a move.
+func (q *routed) unserved(ctx context.Context, last *Error) error {
+	e := &Error{Op: q.op, Path: q.path, Cluster: last.Cluster, Err: ErrUnavailable, Reason: ReasonMoving, Detail: last.Detail}
+	e.Cause = cause(ctx)
+	if last.Reason == ReasonMoved {
+		e.Detail = "the clusters disagree about the owner, as after an unfinished move: if this lasts, run `lockstep routes sync`"
+	}
+	if q.wait != 0 {
+		e.Err = ErrTimeout
+	}
+	return e
+}
+
+// blame adds the name of the cluster to an error that says that it has not served a request.
+func (c *Client) blame(err error) error {
+	e, is := errors.AsType[*Error](err)
+	if !is || !c.Federated() || !errors.Is(e, ErrUnavailable) && !errors.Is(e, ErrOutcomeUnknown) {
+		return err
+	}
+	named := *e
+	named.Cluster = c.Cluster()
+	return &named
+}
+
+// route is Client.route for a request of an explicit session, which cannot follow its path.
+func (s *Session) route(ctx context.Context, q routed, try func(wait time.Duration) error) error {
+	err := s.client.route(ctx, q, func(_ context.Context, _ *Client, wait time.Duration) error { return try(wait) })
+	e, is := errors.AsType[*Error](err)
+	if !is || e.Reason != ReasonMoved || s.client.router == nil {
+		return err
+	}
+	advised := *e
+	advised.Detail = fmt.Sprintf("cluster %s owns it, and this session belongs to %s: "+
+		"open a session on the client that Client.For returns, or use Client.Do, which follows moves", e.Limit, s.client.Cluster())
+	return &advised
+}

@@ -1,0 +1,192 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/clienttest"
+	"lockstep/client/federation"
+	"lockstep/engine/routes"
+	"lockstep/internal/traffic"
+	"lockstep/nodes/nodestest"
+)
+
+// federated has the clusters a, b and c. At first b owns /orders, and a the rest.
+type federated struct {
+	*clienttest.Federation
+	t       *testing.T
+	clients uint64
+}
+
+func inFederation(t *testing.T, test func(t *testing.T, f *federated)) {
+	inFederationOf(t, 1 /* nodes */, test)
+}
+
+func inFederationOf(t *testing.T, nodes int, test func(t *testing.T, f *federated)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &federated{t: t}
+		f.Federation = clienttest.StartFederation(t, nodestest.Config{Nodes: nodes, Latency: time.Millisecond}, "a", "b", "c")
+		f.Move(t, "/orders", "b")
+		test(t, f)
+	})
+}
+
+// open returns a client that knows only the addresses of home, unless tune adds more.
+func (f *federated) open(home string, tune ...func(*client.Config, *client.Deps)) *client.Client {
+	f.t.Helper()
+	f.clients++
+	cluster := f.Clusters[home]
+	cfg := client.DefaultConfig(cluster.Addresses()...)
+	deps := client.Deps{Clocks: cluster.Clocks(), Rand: rand.New(rand.NewPCG(11, f.clients))}
+	deps.Network, _ = cluster.Client("operator")
+	for _, change := range tune {
+		change(&cfg, &deps)
+	}
+	c, err := client.New(f.t.Context(), cfg, deps)
+	require.NoError(f.t, err)
+	f.t.Cleanup(func() {
+		c.Close()
+		f.sleep(time.Second)
+	})
+	return c
+}
+
+func (f *federated) sleep(d time.Duration) { f.Clusters["a"].Clocks().Mono.Sleep(d) }
+
+func (f *federated) took(work func()) time.Duration {
+	clock := f.Clusters["a"].Clocks().Mono
+	began := clock.Now()
+	work()
+	return clock.Since(began)
+}
+
+func (f *federated) freeze(cluster string) {
+	network := f.Clusters[cluster].Net()
+	network.Pause(cluster + "1")
+	f.t.Cleanup(func() { network.Resume(cluster + "1") })
+}
+
+func (f *federated) set(c *client.Client, path, data string) {
+	f.t.Helper()
+	require.NoError(f.t, errOf(c.SetValue(f.t.Context(), path, []byte(data))))
+}
+
+// spread gives the first 16 slots of /orders to a, and returns a path there and one that stays at b.
+func (f *federated) spread() (atA, atB string) {
+	require.NoError(f.t, f.Operator.Spread(f.t.Context(), "/orders"))
+	f.moveSlots("a")
+	for i := 0; atA == "" || atB == ""; i++ {
+		if path := fmt.Sprint("/orders/", i); routes.Slot(path) < 16 {
+			atA = path
+		} else {
+			atB = path
+		}
+	}
+	return atA, atB
+}
+
+func (f *federated) moveSlots(to string) {
+	require.NoError(f.t, f.Operator.Move(f.t.Context(), routes.Range{Prefix: "/orders", Slots: 16}, to, federation.MoveOptions{}))
+}
+
+// drain lets b refuse new requests for /orders for a time.
+func (f *federated) drain(length time.Duration) {
+	d := admin.Drain{Range: routes.Range{Prefix: "/orders"}, To: "c"}
+	require.NoError(f.t, errOf(admin.New(f.open("b")).Drain(f.t.Context(), d, length)))
+}
+
+// abandonMove moves /orders to c with a mover that dies after the commit point.
+func (f *federated) abandonMove() {
+	dead := make(chan struct{})
+	mover := f.NewOperator(f.t, "a")
+	go func() {
+		defer close(dead)
+		f.t.Error(mover.Move(f.t.Context(), routes.Range{Prefix: "/orders"}, "c", federation.MoveOptions{Progress: func(s federation.Step) {
+			if s.Phase == federation.PhaseGiven {
+				runtime.Goexit()
+			}
+		}}))
+	}()
+	<-dead
+}
+
+func (f *federated) sync(home string) {
+	require.NoError(f.t, f.NewOperator(f.t, home).Sync(f.t.Context(), federation.SyncOptions{}))
+}
+
+// watch returns a function that waits a little, and then describes the values, listings and gaps that a watch has yielded since.
+func (f *federated) watch(c *client.Client, prefix string, opts ...client.WatchOption) func() []string {
+	lines := make(chan string, 1000)
+	go func() {
+		for e, err := range c.Watch(f.t.Context(), prefix, opts...) {
+			switch gone, is := errors.AsType[*client.CompactedError](err); {
+			case is:
+				lines <- fmt.Sprint("gap ", placesOf(gone.Locks))
+			case err != nil:
+				lines <- err.Error()
+			case e.Kind == client.EventListing:
+				lines <- fmt.Sprint("listing ", placesOf(e.Locks))
+			case e.Kind == client.EventValueSet:
+				lines <- e.Path + "@" + e.Position.Cluster()
+			case e.Kind == client.EventConfirmed || e.Kind == client.EventUnconfirmed:
+				lines <- e.Kind.String() + "@" + e.Cluster
+			}
+		}
+	}()
+	f.sleep(100 * time.Millisecond)
+	return func() (all []string) {
+		for f.sleep(time.Second); len(lines) > 0; {
+			all = append(all, <-lines)
+		}
+		return all
+	}
+}
+
+func placesOf(locks []client.LockInfo) (places []string) {
+	for _, l := range locks {
+		places = append(places, l.Path+"@"+l.Cluster)
+	}
+	return places
+}
+
+func inBackground(ctx context.Context, work func(context.Context) error) <-chan error {
+	done := make(chan error, 1)
+	go func() { done <- work(ctx) }()
+	return done
+}
+
+// routeCounter counts what routing costs a client.
+type routeCounter struct{ dials, tables, redirects atomic.Int32 }
+
+func (n *routeCounter) attach(_ *client.Config, deps *client.Deps) { deps.Observer = n }
+
+func (*routeCounter) Now() time.Duration                   { return 0 }
+func (*routeCounter) Request(traffic.Sending)              {}
+func (*routeCounter) Acknowledged(traffic.Acknowledgement) {}
+func (*routeCounter) SessionChanged(traffic.SessionChange) {}
+
+func (n *routeCounter) Dialed(string) traffic.Observer {
+	n.dials.Add(1)
+	return n
+}
+
+func (n *routeCounter) Answer(_ traffic.Sending, f *lockstepv1.NodeFrame) {
+	if f.GetRoutes() != nil {
+		n.tables.Add(1)
+	}
+	if f.GetRefusal().GetReason() == lockstepv1.Reason_REASON_MOVED {
+		n.redirects.Add(1)
+	}
+}

@@ -1,0 +1,153 @@
+package client_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+)
+
+func (f *federated) list(c *client.Client, prefix string) []string {
+	f.t.Helper()
+	locks, err := c.ListLocks(f.t.Context(), prefix).Collect()
+	require.NoError(f.t, err)
+	return placesOf(locks)
+}
+
+func TestRouting_ListingHasEachLockOnceWhileRangesMove(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c := f.open("c")
+		paths := []string{"/a/1", "/a/2", "/orders/1", "/orders/2", "/orders/3", "/z/1", "/z/2"}
+		for _, path := range paths {
+			f.set(c, path, "v")
+		}
+		for _, move := range [][3]string{{"/orders", "b", "a"}, {"/orders", "b", "c"}, {"/z", "a", "b"}} {
+			for _, after := range []string{"/a/1", "/orders/1", "/orders/3", "/z/1"} {
+				var listed []string
+				listing := c.ListLocks(t.Context(), "/", client.ReadPageSize(1))
+				for l, err := range listing.All() {
+					require.NoError(t, err)
+					require.Equal(t, l.Cluster, listing.Read().Position.Cluster())
+					listed = append(listed, l.Path)
+					if l.Path == after {
+						f.Move(t, move[0], move[2])
+					}
+				}
+				require.Equal(t, paths, listed, "%v after %s", move, after)
+				f.Move(t, move[0], move[1])
+			}
+		}
+		all, err := c.Clusters(t.Context())
+		require.NoError(t, err)
+		require.Len(t, all, 3)
+		require.Equal(t, []string{"/orders/1@b", "/orders/2@b", "/orders/3@b"}, f.list(all[1], "/"))
+	})
+}
+
+func TestRouting_SearchesAndWaitGraphsAreMerged(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c := f.open("c")
+		for _, path := range []string{"/orders/2", "/z/1", "/orders/1", "/a/1"} {
+			require.NoError(t, errOf(c.Acquire(t.Context(), path)))
+			inBackground(t.Context(), func(ctx context.Context) error { return c.Do(ctx, path, nothing) })
+			f.sleep(time.Second)
+		}
+		for _, order := range []client.LockOrder{client.LocksByAge, client.LocksByWait, client.LocksByWaiters} {
+			found, err := c.SearchLocks(t.Context(), client.LockSearch{Order: order, Skip: 1, Limit: 2})
+			require.NoError(t, err)
+			require.Equal(t, []string{"/z/1@a", "/orders/1@b"}, placesOf(found.Locks))
+			require.EqualValues(t, 4, found.Total)
+			require.True(t, found.Read.More)
+			require.Equal(t, "b1", found.Read.Of("b").Node)
+		}
+		found, err := c.SearchLocks(t.Context(), client.LockSearch{After: "/orders/1"})
+		require.NoError(t, err)
+		require.Equal(t, []string{"/orders/2@b", "/z/1@a"}, placesOf(found.Locks))
+		require.False(t, found.Read.More)
+
+		graph, err := c.WaitGraph(t.Context(), "/", 2)
+		require.NoError(t, err)
+		require.EqualValues(t, 4, graph.TotalRoots)
+		require.Len(t, graph.Roots, 2)
+		require.Equal(t, []string{"/orders/2", "a"}, []string{graph.Roots[0].Path, graph.Roots[1].Cluster})
+		waiters, err := c.ListWaiters(t.Context(), "/", client.ReadPageSize(1)).Collect()
+		require.NoError(t, err)
+		require.Len(t, waiters, 4)
+	})
+}
+
+func TestRouting_MoveEndsOnlyTheWatchesThatItConcerns(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c, outdated := f.open("a"), f.open("a")
+		b, err := f.open("a").In("b")
+		require.NoError(t, err)
+		all, users := f.watch(c, "/", client.WatchListing()), f.watch(c, "/users")
+		one, bound := f.watch(f.open("c"), "/orders/1", client.WatchExact()), f.watch(b, "/orders")
+		f.set(c, "/orders/1", "v")
+		f.set(c, "/users/1", "v")
+		f.Move(t, "/orders", "a")
+		require.Equal(t, []string{"listing []", "/orders/1@b", "/users/1@a", "gap [/orders/1@a /users/1@a]"}, all())
+		late := f.watch(outdated, "/orders")
+		f.set(c, "/orders/1", "w")
+		require.Equal(t, []string{"/orders/1@a"}, all())
+		require.Equal(t, []string{"/orders/1@a"}, late())
+		require.Equal(t, []string{"/orders/1@b", "gap [/orders/1@a]", "/orders/1@a"}, one())
+		require.Equal(t, []string{"/users/1@a"}, users())
+		require.Contains(t, bound()[1], "cluster a owns the path")
+	})
+}
+
+func TestRouting_WatchCoversAllSlots(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c, outdated := f.open("c"), f.open("c")
+		atA, atB := f.spread()
+		all, staying := f.watch(outdated, "/orders"), f.watch(c, atB)
+		f.set(c, atA, "v")
+		f.set(c, atB, "v")
+		require.Equal(t, []string{atA + "@a", atB + "@b"}, all())
+		f.moveSlots("b")
+		require.Len(t, all(), 1)
+		require.Equal(t, []string{atB + "@b"}, staying())
+		require.ElementsMatch(t, []string{atA + "@b", atB + "@b"}, f.list(c, "/orders"))
+	})
+}
+
+func TestRouting_PositionsNameTheirCluster(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c := f.open("a")
+		x, err := c.Explain(t.Context(), "/orders/1", 1)
+		require.NoError(t, err)
+		at, err := client.ParsePosition(x.Read.Position.String())
+		require.NoError(t, err)
+		require.Equal(t, "b", at.Cluster())
+		resume := func(c *client.Client, prefix string) []string { return f.watch(c, prefix, client.WatchAfter(at))() }
+
+		f.set(c, "/orders/1", "v")
+		require.Equal(t, []string{"/orders/1@b"}, resume(c, "/orders"))
+		require.Contains(t, resume(c, "/")[0], "the watch covers several clusters")
+		f.Move(t, "/orders", "c")
+		f.set(c, "/orders/2", "v")
+		require.Equal(t, []string{"gap [/orders/1@c /orders/2@c]"}, resume(c, "/orders"))
+		f.Move(t, "/orders", "b")
+		want := []string{"/orders/1@b", "gap [/orders/1@b /orders/2@b]"}
+		require.Equal(t, want, resume(f.open("a"), "/orders"), "alone on its stream")
+		require.Equal(t, want, resume(c, "/orders"), "behind other watches")
+	})
+}
+
+func TestRouting_WatchNamesASilentCluster(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c := f.open("a")
+		watch := f.watch(c, "/", client.WatchConfirm(400*time.Millisecond))
+		require.Equal(t, []string{"confirmed@"}, slices.Compact(watch()))
+		f.freeze("a")
+		f.set(c, "/orders/1", "v")
+		require.Equal(t, []string{"/orders/1@b", "unconfirmed@a"}, slices.Compact(watch()))
+		listing := f.watch(c, "/", client.WatchConfirm(400*time.Millisecond), client.WatchListing())
+		require.Equal(t, []string{"unconfirmed@a"}, slices.Compact(listing()))
+	})
+}

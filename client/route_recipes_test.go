@@ -1,0 +1,171 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/barrier"
+	"lockstep/client/cache"
+	"lockstep/client/election"
+	"lockstep/client/federation"
+	"lockstep/client/members"
+	"lockstep/client/once"
+	"lockstep/client/ratelimit"
+	"lockstep/client/rwlock"
+	"lockstep/client/semaphore"
+	"lockstep/engine/routes"
+)
+
+func (f *federated) moveAndRevoke(to string) {
+	require.NoError(f.t, f.Operator.Move(f.t.Context(), routes.Range{Prefix: "/orders"}, to, federation.MoveOptions{Revoke: true}))
+}
+
+func TestRouting_RecipesFollowMoves(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c, ctx := f.open("a"), t.Context()
+		gate := barrier.NewGate("/orders/gate")
+		require.NoError(t, gate.Close(ctx, c))
+		opened := inBackground(ctx, func(ctx context.Context) error { return gate.Wait(ctx, c) })
+		inBackground(ctx, func(ctx context.Context) error {
+			return election.Run(ctx, c, "/orders/leader", func(ctx context.Context) error { <-ctx.Done(); return nil })
+		})
+		meet := func(ctx context.Context) error {
+			in, err := barrier.NewDouble("/orders/meeting", 2).Enter(ctx, c, nil)
+			if err != nil {
+				return err
+			}
+			return in.Leave(ctx)
+		}
+		f.sleep(time.Second)
+		f.drain(time.Minute)
+		early := inBackground(ctx, meet)
+		f.sleep(time.Second)
+		var last client.Token
+		for i, to := range []string{"c", "a", "b"} {
+			f.moveAndRevoke(to)
+			if i == 0 {
+				require.NoError(t, errors.Join(meet(ctx), <-early))
+			}
+			require.NoError(t, rwlock.New(c, "/orders/rw").Write(ctx, nothing))
+			require.NoError(t, semaphore.New(c, "/orders/pool", 2).Do(ctx, 1, nothing))
+			require.NoError(t, ratelimit.New(c, "/orders/rate", 1, time.Second).Wait(ctx, 1))
+			ran, err := once.Do(ctx, c, "/orders/job", "v1", nothing)
+			require.NoError(t, err)
+			require.Equal(t, i == 0, ran)
+			require.NoError(t, errOf(members.Join(ctx, c, "/orders/group", "m", []byte("v"))))
+			group, err := members.List(ctx, c, "/orders/group")
+			require.NoError(t, err)
+			require.Len(t, group, 1)
+			f.sleep(time.Second)
+			leader, err := election.Current(ctx, c, "/orders/leader")
+			require.NoError(t, err)
+			require.Greater(t, leader.Token, last)
+			last = leader.Token
+		}
+		require.Empty(t, opened)
+		require.NoError(t, gate.Open(ctx, c))
+		require.NoError(t, <-opened)
+	})
+}
+
+func TestRouting_CacheFollowsMoves(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		writer, ctx := f.open("a"), t.Context()
+		path, other := f.spread()
+		f.set(writer, other, "v")
+		for _, prefix := range []string{"/", "/orders", path} {
+			k := cache.New(f.open("c"), prefix)
+			for i, to := range []string{"a", "a", "c", "c", "b", "b", "a", "a"} {
+				f.moveSlots(to)
+				f.set(writer, path, strconv.Itoa(i))
+				require.NoError(t, k.Sync(ctx))
+				for range 2 {
+					require.NoError(t, errOf(k.List(ctx, prefix)))
+					value, err := k.Value(ctx, path)
+					require.NoError(t, err)
+					require.Equal(t, strconv.Itoa(i), string(value.Data), prefix)
+				}
+				require.EqualValues(t, i+1, k.Stats().Loads, prefix)
+			}
+			require.NoError(t, k.Close())
+		}
+	})
+}
+
+func TestRouting_GuardFollowsMoves(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c, ctx := f.open("c"), t.Context()
+		_, path := f.spread()
+		loads := 0
+		guard := cache.Guard(c, path, cache.Lease(time.Minute), func(context.Context, *client.GrantInfo) (int, error) {
+			loads++
+			return loads, nil
+		})
+		defer guard.Close()
+		expect := func(want int) {
+			for range 2 {
+				f.sleep(time.Second)
+				got, err := guard.Get(ctx)
+				require.NoError(t, err)
+				require.Equal(t, want, got)
+			}
+		}
+		expect(1)
+		slot := routes.Range{Prefix: "/orders", First: routes.Slot(path), Slots: 1}
+		require.NoError(t, f.Operator.Move(ctx, slot, "c", federation.MoveOptions{Revoke: true}))
+		expect(2)
+		require.NoError(t, c.Do(ctx, path, nothing, client.WithWait(time.Second)))
+		expect(3)
+	})
+}
+
+// Writers count while the range moves and leaders crash. Each of them also reads the counter through a cache and a listing.
+func TestRouting_NothingFailsOrGoesBackWhileARangeMoves(t *testing.T) {
+	inFederationOf(t, 3 /* nodes */, func(t *testing.T, f *federated) {
+		const path, rounds = "/orders/n", 40
+		names := []string{"a", "c", "b"}
+		var writers []<-chan error
+		for _, home := range names {
+			c := f.open(home, func(cfg *client.Config, _ *client.Deps) { cfg.NearestReads = true })
+			k := cache.New(c, "/")
+			defer k.Close()
+			writers = append(writers, inBackground(t.Context(), func(ctx context.Context) error {
+				for range rounds {
+					written, err := c.UpdateValue(ctx, path, func(old []byte) ([]byte, error) { return append(old, '+'), nil })
+					err = errors.Join(err, c.Do(ctx, path, nothing), k.Sync(ctx))
+					locks, unread := k.List(ctx, "/")
+					if err != nil || len(locks) != 1 || locks[0].Value.Version < written.Version {
+						return errors.Join(err, unread, fmt.Errorf("read %v after %v", locks, written))
+					}
+					f.sleep(100 * time.Millisecond)
+				}
+				return nil
+			}))
+		}
+		for i := range 18 {
+			cluster := f.Clusters[names[i%3]]
+			f.Move(t, "/orders", cluster.Name())
+			f.sleep(200 * time.Millisecond)
+			if i%7 == 0 {
+				leader := cluster.Leader()
+				cluster.Crash(leader)
+				cluster.Leader()
+				cluster.Restart(leader)
+				f.sleep(time.Second)
+			}
+		}
+		for _, done := range writers {
+			require.NoError(t, <-done)
+		}
+		value, err := f.open("a").Value(t.Context(), path)
+		require.NoError(t, err)
+		require.Len(t, value.Data, len(names)*rounds)
+	})
+}

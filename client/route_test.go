@@ -1,0 +1,316 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/clienttest"
+	"lockstep/client/federation"
+	"lockstep/engine/routes"
+	"lockstep/nodes"
+	"lockstep/nodes/nodestest"
+)
+
+// routedCalls has each kind of request by path.
+func routedCalls(ctx context.Context, path string) map[string]func(*client.Client) error {
+	lease := func(c *client.Client, secret string) error {
+		l, err := c.AcquireLease(ctx, client.LeaseRequest{Path: path, Secret: secret})
+		if err != nil {
+			return err
+		}
+		return c.Lease(l.Secret()).Release(ctx)
+	}
+	secret := "a secret of the caller"
+	return map[string]func(*client.Client) error{
+		"do":      func(c *client.Client) error { return c.Do(ctx, path, nothing) },
+		"try":     func(c *client.Client) error { return c.Do(ctx, path, nothing, client.WithWait(0)) },
+		"lease":   func(c *client.Client) error { return lease(c, "") },
+		"set":     func(c *client.Client) error { return errOf(c.SetValue(ctx, path, []byte("v"))) },
+		"value":   func(c *client.Client) error { return errOf(c.Value(ctx, path)) },
+		"explain": func(c *client.Client) error { return errOf(c.Explain(ctx, path, 1)) },
+		"locks":   func(c *client.Client) error { return errOf(c.ListLocks(ctx, path).Collect()) },
+		"waiters": func(c *client.Client) error { return errOf(c.ListWaiters(ctx, path).Collect()) },
+		"search":  func(c *client.Client) error { return errOf(c.SearchLocks(ctx, client.LockSearch{Prefix: path})) },
+		"graph":   func(c *client.Client) error { return errOf(c.WaitGraph(ctx, path, 0)) },
+		"for":     func(c *client.Client) error { return errOf(c.For(ctx, path)) },
+		"update": func(c *client.Client) error {
+			return errOf(c.UpdateValue(ctx, path, func(old []byte) ([]byte, error) { return append(old, 'v'), nil }))
+		},
+		"secret": func(c *client.Client) error {
+			secret += "+"
+			return lease(c, secret)
+		},
+		"leftovers": func(c *client.Client) error {
+			_, _, err := admin.New(c).ListLeftovers(ctx, path, "")
+			return err
+		},
+	}
+}
+
+func TestRouting_EachCallIsRedirectedOnceAtMost(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		var count routeCounter
+		c, owner, next := f.open("a", count.attach), "b", "c"
+		for name, call := range routedCalls(t.Context(), "/orders/1") {
+			require.NoError(t, call(c), name)
+			require.Zero(t, count.redirects.Load(), name)
+			owner, next = next, owner
+			f.Move(t, "/orders", owner)
+			require.NoError(t, call(c), name)
+			require.NoError(t, call(c), name)
+			require.LessOrEqual(t, count.redirects.Swap(0), int32(1), name)
+		}
+		require.EqualValues(t, 2, count.dials.Load())
+	})
+}
+
+func TestRouting_CostsNothingUntilTheClusterIsDivided(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := clienttest.Start(t, nodestest.Config{Name: "a", Nodes: 1})
+		f := &federated{t: t, Federation: &clienttest.Federation{Clusters: map[string]*clienttest.Cluster{"a": a}}}
+		var count routeCounter
+		c, lister, heir := f.open("a", count.attach), f.open("a"), f.open("a")
+		for name, call := range routedCalls(t.Context(), "/orders/1") {
+			require.NoError(t, call(c), name)
+		}
+		watch := f.watch(f.open("a", count.attach), "/", client.WatchListing())
+		require.Equal(t, []string{"listing [/orders/1@]"}, watch())
+		require.Zero(t, count.tables.Load()+count.dials.Load())
+
+		require.NoError(t, admin.New(f.open("a")).InitRoutes(t.Context(), nodestest.Name))
+		f.divide()
+		lease, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: "/orders/1"})
+		require.NoError(t, err)
+		require.NoError(t, heir.Lease(lease.Secret()).Extend(t.Context(), 0))
+		require.Equal(t, []string{"/orders/1@b"}, f.list(lister, "/"))
+		require.Equal(t, []string{"gap [/orders/1@b]"}, watch())
+	})
+}
+
+// divide adds cluster b, and gives it /orders. A mover would need a restart of a, from which clients learn of the federation.
+func (f *federated) divide() {
+	t, ctx := f.t, f.t.Context()
+	f.Clusters["b"] = clienttest.Start(t, nodestest.Config{
+		Name: "b", Nodes: 1, Seed: 1, Beside: f.Clusters["a"].Cluster, Tune: func(c *nodes.Config) { c.Federation = nodestest.Name },
+	})
+	a, b := admin.New(f.open("a")), admin.New(f.open("b"))
+	tableOf := func(cluster *admin.Client) *routes.Table {
+		table, _, err := cluster.Routes(ctx)
+		require.NoError(t, err)
+		return table
+	}
+	both := tableOf(a).Clusters.Merge(tableOf(b).Self(), routes.Cluster{Name: "b", Addresses: f.Clusters["b"].Addresses(), Revision: 1})
+	require.NoError(t, errors.Join(a.SetClusters(ctx, nodestest.Name, both), b.SetClusters(ctx, nodestest.Name, both)))
+	drain := admin.Drain{Range: routes.Range{Prefix: "/orders"}, To: "b"}
+	var err error
+	drain.Number, err = a.Drain(ctx, drain, time.Minute)
+	require.NoError(t, err)
+	values, err := a.RangeValues(ctx, drain.Range, "")
+	require.NoError(t, err)
+	require.NoError(t, b.SetRoutes(ctx, tableOf(a), true /* confirm */))
+	require.NoError(t, b.CopyValues(ctx, drain.Range, drain.Number, values.Page))
+	state, err := b.Range(ctx, drain.Range)
+	require.NoError(t, err)
+	require.NoError(t, a.GiveRange(ctx, drain, state.Digest))
+	require.NoError(t, b.SetRoutes(ctx, tableOf(a), false /* confirm */))
+}
+
+func TestRouting_MovingCountsAsWaiting(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c, ctx := f.open("a"), t.Context()
+		s := session(t, f.open("b"))
+		f.drain(14 * time.Second)
+		unlimited := inBackground(ctx, func(ctx context.Context) error { return c.Do(ctx, "/orders/2", nothing) })
+		explicit := inBackground(ctx, func(ctx context.Context) error { return s.Do(ctx, "/orders/3", nothing) })
+		fails := func(wait time.Duration, family error) float64 {
+			return f.took(func() {
+				err := c.Do(ctx, "/orders/1", nothing, client.WithWait(wait))
+				require.ErrorIs(t, err, family)
+				require.ErrorIs(t, err, client.ReasonMoving)
+			}).Seconds()
+		}
+		require.InDelta(t, 2, fails(2*time.Second, client.ErrTimeout), 0.1)
+		require.InDelta(t, 10, fails(0, client.ErrUnavailable), 0.1)
+		require.NoError(t, errOf(c.AcquireLease(ctx, client.LeaseRequest{Path: "/orders/1"}, client.WithWait(0))))
+		require.NoError(t, errors.Join(<-unlimited, <-explicit))
+	})
+}
+
+func TestRouting_RangeWithoutAnOwnerAsksForASync(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c := f.open("a")
+		f.set(c, "/orders/1", "v")
+		watch := f.watch(c, "/")
+		f.abandonMove()
+		waiter := inBackground(t.Context(), func(ctx context.Context) error { return c.Do(ctx, "/orders/1", nothing) })
+		require.ErrorContains(t, errOf(c.Value(t.Context(), "/orders/1", client.ReadPageTimeout(time.Second))), "lockstep routes sync")
+		require.ErrorContains(t, errOf(c.ListLocks(t.Context(), "/").Collect()), "lockstep routes sync")
+		require.Empty(t, watch())
+		f.sync("a")
+		require.NoError(t, <-waiter)
+		require.Equal(t, []string{"gap [/orders/1@c]"}, watch())
+	})
+}
+
+func TestRouting_FrozenClusterDelaysNoOtherPath(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c := f.open("a")
+		f.freeze("a")
+		stuck := inBackground(t.Context(), func(ctx context.Context) error { return c.Do(ctx, "/users/1", nothing) })
+		for name, call := range routedCalls(t.Context(), "/orders/1") {
+			require.Less(t, f.took(func() { require.NoError(t, call(c), name) }), 100*time.Millisecond, name)
+			f.sleep(time.Second / 2)
+		}
+		require.ErrorContains(t, <-stuck, "cluster a: ")
+		require.ErrorContains(t, errOf(c.ListLocks(t.Context(), "/").Collect()), "list locks /: cluster a: ")
+		require.NotErrorIs(t, c.Lease("a secret that a may know").Extend(t.Context(), 0), client.ErrLost)
+	})
+}
+
+func TestRouting_ConfiguredClustersSupplyTheTableAndComeFirst(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		f.Move(t, "/users", "c")
+		f.freeze("a")
+		for _, background := range []bool{false, true} {
+			c := f.open("a", func(cfg *client.Config, deps *client.Deps) {
+				cfg.Cluster, cfg.InBackground = "a", background
+				deps.Clusters = func() []client.ConfiguredCluster {
+					return []client.ConfiguredCluster{
+						{Name: "b", Endpoints: f.Clusters["b"].Addresses()}, {Name: "c", Endpoints: []string{"proxy:1"}, OnlyEndpoints: true},
+					}
+				}
+			})
+			require.Less(t, f.took(func() { f.set(c, "/orders/1", "v") }), time.Second)
+			require.ErrorContains(t, errOf(c.Value(t.Context(), "/users/1")), "proxy:1")
+		}
+	})
+}
+
+func TestRouting_OldTableHeals(t *testing.T) {
+	for name, meanwhile := range map[string]func(*testing.T, *federated){
+		"removed": func(t *testing.T, f *federated) {
+			require.NoError(t, f.Operator.Remove(t.Context(), "b", "c", federation.MoveOptions{}))
+			f.Clusters["b"].Crash("b1")
+		},
+		"moved, then frozen": func(t *testing.T, f *federated) {
+			f.Move(t, "/orders", "c")
+			f.freeze("b")
+		},
+		"moved, then restored": func(t *testing.T, f *federated) {
+			backup := f.Clusters["b"].Backup()
+			f.Move(t, "/orders", "c")
+			f.Clusters["b"].Restore(backup)
+		},
+		"restored": func(t *testing.T, f *federated) {
+			f.Clusters["b"].Restore(f.Clusters["b"].Backup())
+			f.sync("a")
+		},
+		"wiped": func(t *testing.T, f *federated) {
+			f.Clusters["b"].Restore(nil)
+			f.sync("a")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inFederation(t, func(t *testing.T, f *federated) {
+				unused, used, local, late := f.open("a"), f.open("a"), f.open("b"), f.open("a")
+				f.set(used, "/orders/1", "v")
+				f.set(local, "/orders/1", "v")
+				early := f.watch(f.open("a"), "/orders")
+				meanwhile(t, f)
+				watch := f.watch(late, "/orders")
+				f.set(unused, "/orders/1", "v")
+				require.NoError(t, used.Do(t.Context(), "/orders/1", nothing))
+				require.NoError(t, errOf(local.AcquireLease(t.Context(), client.LeaseRequest{Path: "/orders/1"})))
+				f.sleep(10 * time.Second)
+				require.Contains(t, strings.Join(early(), ""), "gap [")
+				watch()
+				f.set(local, "/orders/2", "v")
+				require.Len(t, append(early(), watch()...), 2)
+			})
+		})
+	}
+}
+
+func TestRouting_ClusterIsFoundAtItsNewAddresses(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		announce := func(revision uint32, addresses ...string) {
+			news := routes.Clusters{{Name: "b", Addresses: addresses, Revision: revision}}
+			require.NoError(t, admin.New(f.open("a")).SetClusters(t.Context(), nodestest.Name, news))
+		}
+		announce(10, "gone:1")
+		c := f.open("a")
+		announce(11, f.Clusters["b"].Addresses()...)
+		f.set(c, "/orders/1", "v")
+	})
+}
+
+func TestRouting_ExplicitSessionStaysWithItsCluster(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c, ctx := f.open("a"), t.Context()
+		owner, err := c.For(ctx, "/orders/1")
+		require.NoError(t, err)
+		require.NoError(t, owner.Close())
+		s, err := f.open("c").TakeOver(ctx, session(t, owner).Credential())
+		require.NoError(t, err)
+		require.Equal(t, "b", s.Client().Cluster())
+
+		f.Move(t, "/orders", "c")
+		err = s.Do(ctx, "/orders/1", nothing)
+		require.ErrorIs(t, err, client.ReasonMoved)
+		require.ErrorContains(t, err, "cluster c owns it, and this session belongs to b: open a session on the client that Client.For returns")
+		owner, err = c.For(ctx, "/orders/1")
+		require.NoError(t, err)
+		g := acquire(t, session(t, owner), "/orders/1")
+		require.NoError(t, admin.New(c).Break(ctx, g.Path(), g.Token()))
+		<-g.Context().Done()
+
+		require.NoError(t, c.Close())
+		require.ErrorIs(t, c.Do(ctx, "/orders/1", nothing), client.ReasonClosed)
+	})
+}
+
+func TestRouting_NestedWaitInAnotherClusterNeedsALimit(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c := f.open("c")
+		require.NoError(t, c.Do(t.Context(), "/users/1", func(ctx context.Context, g *client.Grant) error {
+			err := c.Do(ctx, "/orders/1", nothing)
+			require.ErrorIs(t, err, client.ReasonApart)
+			require.ErrorContains(t, err, "under /users/1 of cluster a, and would wait in cluster b")
+			require.NoError(t, c.Do(ctx, "/orders/1", nothing, client.WithWait(time.Second), client.WithOwner(g.Owner())))
+			require.NoError(t, c.Do(context.WithoutCancel(ctx), "/orders/1", nothing))
+			limited, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			require.NoError(t, c.Do(limited, "/orders/1", nothing))
+			requireWaitsForItself(t, c.Do(ctx, "/users/1", nothing), "/users/1")
+			f.Move(t, "/orders", "a")
+			return c.Do(ctx, "/orders/1", nothing)
+		}))
+	})
+}
+
+func TestRouting_LeaseIsFoundByItsSecret(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c, heir, ctx := f.open("a"), f.open("c"), t.Context()
+		apart := client.LeaseRequest{Path: "/users/1", And: []client.LockRequest{{Path: "/orders/1"}}}
+		require.ErrorIs(t, errOf(c.AcquireLease(ctx, apart)), client.ReasonApart)
+
+		require.NoError(t, errOf(f.Operator.Add(ctx, f.StartCluster(t, "d").Addresses(), federation.SyncOptions{})))
+		f.Move(t, "/orders", "d")
+		lease, err := c.AcquireLease(ctx, client.LeaseRequest{Path: "/orders/1"})
+		require.NoError(t, err)
+		handle := heir.Lease(lease.Secret())
+		require.NoError(t, handle.Extend(ctx, 0))
+		require.Equal(t, "d", handle.Cluster())
+		require.Equal(t, lease.Token(), handle.Token())
+		require.NoError(t, handle.Release(ctx))
+		require.ErrorIs(t, heir.Lease(lease.Secret()).Extend(ctx, 0), client.ErrLost)
+	})
+}

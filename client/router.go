@@ -1,0 +1,235 @@
+package client
+
+import (
+	"container/list"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine/routes"
+)
+
+//lockstep:copy routeTable(*lockstepv1.RouteTable) *routes.Table
+
+// router has a client's table of routes, and its connections to the other clusters of a federation. The table is only a hint: a
+// cluster refuses the paths that it does not own. Without a federation, the router stays empty.
+//
+// Lock order: router.mu before watchHub.mu and Client.mu.
+type router struct {
+	// home is the cluster that the client was opened for.
+	home *Client
+	// table is nil until a cluster has sent one. Then learned is closed. It changes only under mu.
+	table   atomic.Pointer[routes.Table]
+	learned chan struct{}
+
+	mu     sync.Mutex
+	others map[string]*Client
+	// pending has a *pendingRequest for each routed request and watch that runs.
+	pending list.List
+	closed  bool
+}
+
+// routes returns the routes of the table, which are empty if there is none.
+func (r *router) routes() routes.Routes {
+	if table := r.table.Load(); table != nil {
+		return table.Routes
+	}
+	return nil
+}
+
+// clusters returns the clusters of the table, which are empty if there is none.
+func (r *router) clusters() routes.Clusters {
+	if table := r.table.Load(); table != nil {
+		return table.Clusters
+	}
+	return nil
+}
+
+// active reports whether other clusters can matter: there is a federation, or the home cluster has not said yet that there is none.
+func (r *router) active() bool {
+	select {
+	case <-r.home.links[0].ready:
+		return r.home.Federated()
+	default:
+		return r.home.deps.Clusters != nil && r.home.cfg.Cluster != ""
+	}
+}
+
+// leadsTo reports whether the table sends any path at or below a prefix to a cluster.
+func (r *router) leadsTo(one *Client, prefix string) bool {
+	all := r.routes()
+	return len(all) == 0 || len(all.Below(prefix).OwnedBy(one.Cluster())) > 0
+}
+
+// client returns the client of a cluster, which connects in the background on first use. The empty name stands for the home cluster.
+func (r *router) client(name string) (*Client, error) {
+	if name == "" || name == r.home.Cluster() {
+		return r.home, nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	entry, known := r.clusters().Find(name)
+	switch {
+	case r.closed:
+		return nil, &Error{Err: ErrUnavailable, Reason: ReasonClosed}
+	case r.others[name] != nil:
+		return r.others[name], nil
+	case !known:
+		return nil, errUnknownCluster(name)
+	}
+	c, err := r.home.newSibling(name, entry.Addresses)
+	if err != nil {
+		return nil, &Error{Cluster: name, Err: ErrUnavailable, Detail: "it cannot be dialed: " + unprefixed(err)}
+	}
+	c.router = r
+	c.lastOwner = r.home.lastOwner
+	c.federation = r.table.Load().Federation
+	c.federated.Store(true)
+	c.health.epoch = entry.Epoch
+	c.start()
+	if r.others == nil {
+		r.others = map[string]*Client{}
+	}
+	r.others[name] = c.one
+	return c.one, nil
+}
+
+func errUnknownCluster(name string) error {
+	return &Error{Err: ErrInvalid, Reason: ReasonWrongCluster, Detail: fmt.Sprintf("this client knows no cluster %q", name)}
+}
+
+// clients returns the clients of some clusters, or that of the home cluster if there are no names.
+func (r *router) clients(names []string) (all []*Client, err error) {
+	if len(names) == 0 {
+		return []*Client{r.home}, nil
+	}
+	for _, name := range names {
+		one, err := r.client(name)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, one)
+	}
+	return all, nil
+}
+
+// inUseLocked returns the client of a cluster, or nil if there is none yet.
+func (r *router) inUseLocked(name string) *Client {
+	if name == r.home.Cluster() {
+		return r.home
+	}
+	return r.others[name]
+}
+
+// learn notes what a table says of the clusters. Its routes replace the known ones if prefer is set, or those are unconfirmed. Routes
+// from different times cannot be merged, because each table lacks what the principal could not read then.
+func (r *router) learn(table *routes.Table, prefer bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	old, next := r.table.Load(), *table
+	switch _, listsHome := table.Clusters.Find(r.home.Cluster()); {
+	case old == nil && !listsHome, old != nil && old.Federation != table.Federation:
+		return // the configuration also names unrelated clusters
+	case old == nil:
+		defer close(r.learned)
+	case !table.Confirmed, old.Confirmed && !prefer:
+		next = *old
+	}
+	next.Clusters = r.clusters().Merge(table.Clusters...)
+	r.table.Store(&next)
+	r.home.federated.Store(true)
+	for _, entry := range next.Clusters {
+		if one := r.inUseLocked(entry.Name); one != nil {
+			one.mu.Lock()
+			one.listed = entry.Addresses
+			one.mu.Unlock()
+		}
+	}
+}
+
+// refresh replaces the table by that of a cluster, if that is still needed when it is the caller's turn. So all requests that one
+// move redirects share one read.
+func (r *router) refresh(ctx context.Context, from *Client, needed func() bool) {
+	ctx, cancel := from.withTimeout(ctx, from.cfg.DialTimeout)
+	defer cancel()
+	select {
+	case from.refreshing <- struct{}{}:
+		defer func() { <-from.refreshing }()
+	case <-ctx.Done():
+		return
+	}
+	if !needed() {
+		return
+	}
+	if table, _ := from.readTable(ctx); table != nil { // otherwise the next refusal leads here again
+		r.learn(table, true /* prefer */)
+		r.noteEpoch(from, table)
+	}
+}
+
+// lacksTable reports whether there is a federation whose table is unknown.
+func (r *router) lacksTable() bool { return r.home.Federated() && r.table.Load() == nil }
+
+// goLocked runs work in the background, unless the client is closed.
+func (r *router) goLocked(work func()) {
+	if !r.closed {
+		r.home.running.Go(work)
+	}
+}
+
+// close closes the clients of all clusters. One that is down does not delay the others.
+func (r *router) close() {
+	var closing sync.WaitGroup
+	r.mu.Lock()
+	r.closed = true
+	for _, name := range slices.Sorted(maps.Keys(r.others)) {
+		closing.Go(r.others[name].close)
+	}
+	r.mu.Unlock()
+	r.home.disconnect()
+	closing.Wait()
+}
+
+// readTable returns the table of the client's own cluster, or nil if it has none. It needs no quorum.
+func (c *Client) readTable(ctx context.Context) (*routes.Table, error) {
+	q := newQuery("get routes", "")
+	q.stale = true
+	m := &lockstepv1.GetRoutes{Consistency: readOptions{stale: new(AnyAge)}.consistency()}
+	q.frame.Body = &lockstepv1.ClientFrame_GetRoutes{GetRoutes: m}
+	answer, err := ask(ctx, c.links[0], q, (*lockstepv1.NodeFrame).GetRoutes)
+	if err != nil {
+		return nil, err
+	}
+	return c.parseTable(answer.GetTable())
+}
+
+// parseTable translates a table from the client's own cluster. The message may be nil.
+func (c *Client) parseTable(m *lockstepv1.RouteTable) (*routes.Table, error) {
+	table := routeTable(m)
+	if table == nil {
+		return nil, nil
+	}
+	if err := table.Validate(); err != nil {
+		return nil, &Error{Op: "get routes", Err: ErrInvalid, Reason: ReasonVersion, Cause: err}
+	}
+	c.federated.Store(true)
+	return table, nil
+}
+
+// agrees reports whether a cluster serves exactly those paths of a prefix that all gives it. table came with its answer about
+// the prefix, and is nil if it serves them all. Clusters that agree with the same routes leave out no path, and share none.
+func agrees(all routes.Routes, prefix, cluster string, table *routes.Table) bool {
+	expected := &routes.Table{Cluster: cluster, Confirmed: true, Routes: all}
+	switch {
+	case len(all) == 0:
+		return table.ServesAll(prefix)
+	case table == nil:
+		return expected.ServesAll(prefix)
+	}
+	difference := routes.Change{Before: expected, After: table}
+	return !difference.Concerns(prefix)
+}

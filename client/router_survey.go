@@ -1,0 +1,242 @@
+package client
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"lockstep/engine/routes"
+)
+
+// A cluster that does not answer cannot redirect anybody. So the client asks others whether its paths or its nodes are elsewhere now.
+
+const (
+	// suspectAfter is how long a cluster must be silent before others are asked.
+	suspectAfter = 200 * time.Millisecond
+	// A survey asks at most maxSurveyed clusters, and the pauses grow, so that one cluster's outage does not flood the others.
+	maxSurveyed    = 3
+	minSurveyPause = 500 * time.Millisecond
+	maxSurveyPause = 8 * time.Second
+)
+
+// clusterHealth is what the router knows about the outage of one cluster. It is guarded by router.mu.
+type clusterHealth struct {
+	// silentSince is zero while the cluster answers.
+	silentSince time.Time
+	// wanted is set if a request has needed the cluster since the last survey began.
+	wanted bool
+	// The next survey begins at surveyAt at the earliest, and not while one runs. surveys counts those of this outage.
+	surveying bool
+	surveyAt  time.Time
+	surveys   int
+	// epoch is the routes.Cluster.Epoch up to which the client is known to accept the cluster's nodes.
+	epoch uint64
+}
+
+// pendingRequest is a request or a watch that waits for one cluster.
+type pendingRequest struct {
+	at *Client
+	// needed reports whether the table still leads it there. Otherwise interrupt may be called, also more than once.
+	needed    func() bool
+	interrupt func()
+}
+
+// track notes a request until the returned function is called.
+func (r *router) track(p *pendingRequest) (done func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p.at.health.wanted = true
+	element := r.pending.PushBack(p)
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.pending.Remove(element)
+	}
+}
+
+// sweep is called periodically for each cluster in use.
+func (r *router) sweep(one *Client, silent bool) {
+	if !r.active() {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch h := &one.health; {
+	case !silent:
+		h.silentSince, h.surveys = time.Time{}, 0
+		h.wanted = false
+		if r.lacksTable() { // it must be at hand when the home cluster fails
+			r.beginSurveyLocked(one, func() { r.refresh(one.ctx, one, r.lacksTable) })
+		}
+	case h.silentSince.IsZero():
+		h.silentSince = one.mono().Now()
+	case one.mono().Since(h.silentSince) >= suspectAfter:
+		r.suspectLocked(one)
+	}
+}
+
+// suspect looks for a way around a cluster that answers, but neither serves a path nor knows who does.
+func (r *router) suspect(one *Client) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.beginSurveyLocked(one, func() { r.survey(one) })
+}
+
+// suspectLocked interrupts the requests that need not wait for a silent cluster, and asks for news on behalf of the rest.
+func (r *router) suspectLocked(one *Client) {
+	for e := r.pending.Front(); e != nil; e = e.Next() {
+		switch p := e.Value.(*pendingRequest); {
+		case p.at != one:
+		case p.needed():
+			one.health.wanted = true
+		default:
+			p.interrupt()
+		}
+	}
+	switch name := one.Cluster(); {
+	case r.isRemoved(one) && r.others[name] == one && !r.closed:
+		delete(r.others, name)
+		r.goLocked(one.close)
+	case one.health.wanted || r.table.Load() == nil:
+		r.beginSurveyLocked(one, func() { r.survey(one) })
+	}
+}
+
+// isRemoved reports whether a cluster has left the federation, and no route leads to it.
+func (r *router) isRemoved(one *Client) bool {
+	entry, _ := r.clusters().Find(one.Cluster())
+	return entry.State() == routes.Removed && !r.leadsTo(one, routes.Root)
+}
+
+// beginSurveyLocked runs survey in the background, unless it is too early for another one.
+func (r *router) beginSurveyLocked(one *Client, survey func()) {
+	h := &one.health
+	if h.surveying || one.mono().Now().Before(h.surveyAt) {
+		return
+	}
+	h.surveying, h.wanted = true, false
+	r.goLocked(func() {
+		survey()
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		h.surveyAt = one.mono().Now().Add(minSurveyPause + pause(h.surveys, minSurveyPause, maxSurveyPause, one.rng.draw))
+		h.surveying = false
+		h.surveys++
+	})
+}
+
+// survey asks other clusters for their tables, and adopts one that has later routes for paths of the suspect.
+func (r *router) survey(suspect *Client) {
+	var asking sync.WaitGroup
+	for _, name := range r.chooseSurveyed(suspect.Cluster()) {
+		asking.Go(func() {
+			if table := r.tableOf(name); table != nil {
+				r.learn(table, supersedes(table.Routes, r.routes(), suspect.Cluster()))
+			}
+		})
+	}
+	asking.Wait()
+	r.followEpoch(suspect)
+}
+
+func (r *router) chooseSurveyed(suspect string) []string {
+	names := r.clusters().Names()
+	for _, configured := range r.home.configured() {
+		if !slices.Contains(names, configured.Name) {
+			names = append(names, configured.Name)
+		}
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return name == suspect })
+	r.home.rng.shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+	return names[:min(len(names), maxSurveyed)]
+}
+
+// supersedes reports whether next has a later route for any path that old gives to a cluster.
+func supersedes(next, old routes.Routes, cluster string) (later bool) {
+	old.MergeFunc(next, func(before, newest routes.Route) routes.Route {
+		later = later || before.Cluster == cluster && newest.Number > before.Number
+		return newest
+	})
+	return later
+}
+
+// tableOf returns the table of a cluster, or nil if there is none to be had.
+func (r *router) tableOf(name string) *routes.Table {
+	r.mu.Lock()
+	one := r.inUseLocked(name)
+	r.mu.Unlock()
+	ctx, cancel := r.home.withTimeout(r.home.ctx, r.home.cfg.DialTimeout)
+	defer cancel()
+	if one == nil || !one.connected() { // its client may be refusing it, too
+		table, _ := r.visit(ctx, name)
+		return table
+	}
+	table, _ := one.readTable(ctx)
+	return table
+}
+
+// visit reads a cluster's table with a new client, which accepts any ID and epoch. It returns that client closed. The table is nil
+// after a failure.
+func (r *router) visit(ctx context.Context, name string) (*routes.Table, *Client) {
+	entry, _ := r.clusters().Find(name)
+	visitor, err := r.home.dialCluster(name, entry.Addresses)
+	if err != nil {
+		return nil, nil
+	}
+	defer visitor.Close()
+	table, _ := visitor.readTable(ctx)
+	return table, visitor
+}
+
+// noteEpoch records that the client of a cluster accepts the nodes that have sent this table.
+func (r *router) noteEpoch(one *Client, table *routes.Table) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	one.health.epoch = max(one.health.epoch, table.Self().Epoch)
+}
+
+// followEpoch lets a client accept a cluster that was formed again with empty disks. Its nodes alone cannot prove that they are not
+// strangers of the same name, so they must have the epoch that the federation knows.
+func (r *router) followEpoch(one *Client) {
+	entry, _ := r.clusters().Find(one.Cluster())
+	r.mu.Lock()
+	known := entry.Epoch <= one.health.epoch
+	r.mu.Unlock()
+	if known || one.connected() {
+		return
+	}
+	ctx, cancel := one.withTimeout(r.home.ctx, one.cfg.DialTimeout)
+	defer cancel()
+	table, visitor := r.visit(ctx, entry.Name)
+	if table == nil || table.Federation != r.table.Load().Federation || table.Self().Epoch != entry.Epoch {
+		return
+	}
+	if id := visitor.hello().GetClusterId(); id != "" {
+		one.replaceCluster(id, visitor.Epoch())
+		r.noteEpoch(one, table)
+	}
+}
+
+// replaceCluster makes the client expect another cluster ID. Sessions and positions of the old cluster end first, because the new one
+// uses their numbers again.
+func (c *Client) replaceCluster(id string, epoch uint64) {
+	if old := c.hello().GetClusterId(); old == "" || old == id {
+		return
+	}
+	c.log.Warn("the cluster was formed again; all sessions are over", "id", id)
+	c.endEpochsBefore(math.MaxUint64)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.clusterID, c.epoch = id, epoch
+	c.leader, c.members, c.led = nil, nil, nil
+}
+
+// connected reports whether the client has a connection to its own cluster.
+func (c *Client) connected() bool {
+	l := c.links[0]
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.conn != nil
+}

@@ -1,0 +1,153 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// These are the limits of a node, which merged answers keep, too.
+const (
+	defaultFound = 1000
+	maxFound     = 10_000
+	defaultRoots = 50
+	maxRoots     = 500
+)
+
+// matches is one cluster's answer to a search. alone is set if the cluster has applied Skip and Limit.
+type matches struct {
+	*lockstepv1.LockList
+	alone bool
+}
+
+// searchAmong fetches the first matches of one of several clusters. Any of them may be among those to skip, so it fetches more than that.
+func (c *Client) searchAmong(ctx context.Context, s LockSearch, options readOptions) (*lockstepv1.LockList, error) {
+	if s.Skip > maxFound {
+		return nil, invalid(opSearch, "at most %d matches can be skipped: narrow the search", maxFound)
+	}
+	first := s
+	first.Skip, first.Limit = 0, s.Skip+min(cmp.Or(s.Limit, defaultFound), maxFound)
+	all, err := c.searchOwn(ctx, first, options)
+	if err != nil {
+		return nil, err
+	}
+	for all.GetMore() && len(all.GetLocks()) <= s.Skip {
+		first.Skip = len(all.GetLocks())
+		next, err := c.searchOwn(ctx, first, options)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.EqualFunc(all.GetInfo().GetRoutes().GetRoutes(), next.GetInfo().GetRoutes().GetRoutes(), sameRoute) {
+			return nil, errRerouted
+		}
+		all.Locks = append(all.Locks, next.GetLocks()...)
+		all.Sessions = append(all.Sessions, next.GetSessions()...)
+		all.More = next.GetMore()
+	}
+	return all, nil
+}
+
+func sameRoute(a, b *lockstepv1.Route) bool { return proto.Equal(a, b) }
+
+// mergeMatches returns the page that one cluster with all locks would have sent.
+func mergeMatches(s LockSearch, shares []share[matches]) *FoundLocks {
+	found := &FoundLocks{Read: readOf(shares, 0)}
+	unread := make([][]LockInfo, len(shares))
+	for i, share := range shares {
+		part := foundLocks(share.answer.LockList)
+		forEach(part.Locks, share.from.origin().lock)
+		forEach(part.Sessions, share.from.origin().session)
+		unread[i] = part.Locks
+		found.Total += part.Total
+		found.Sessions = append(found.Sessions, part.Sessions...)
+		found.Read.More = found.Read.More || share.answer.GetMore()
+	}
+	if shares[0].answer.alone {
+		found.Locks = unread[0]
+		return found
+	}
+	for range s.Skip + min(cmp.Or(s.Limit, defaultFound), maxFound) {
+		i := firstOf(unread, s.Order.compare)
+		if i < 0 {
+			break
+		}
+		found.Locks, unread[i] = append(found.Locks, unread[i][0]), unread[i][1:]
+		if len(unread[i]) == 0 && shares[i].answer.GetMore() {
+			break // the next match may be one that was not sent
+		}
+	}
+	found.Locks = found.Locks[min(s.Skip, len(found.Locks)):]
+	found.Read.More = found.Read.More || firstOf(unread, s.Order.compare) >= 0
+	return found
+}
+
+// compare orders the locks of different clusters. It compares durations, because each cluster has its own log time.
+func (o LockOrder) compare(a, b LockInfo) int {
+	byAge, order := cmp.Compare(heldFor(b), heldFor(a)), 0
+	switch o {
+	case LocksByWaiters:
+		order = cmp.Or(cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(b.Attempts.Refused, a.Attempts.Refused), byAge)
+	case LocksByAge:
+		order = byAge
+	case LocksByWait:
+		order = cmp.Or(cmp.Compare(wantedFor(b), wantedFor(a)), byAge)
+	case LocksByPath:
+	}
+	return cmp.Or(order, strings.Compare(a.Path, b.Path))
+}
+
+// heldFor returns the age of the oldest grant, or -1 if there is none.
+func heldFor(l LockInfo) time.Duration {
+	age := time.Duration(-1)
+	for _, h := range l.Holders {
+		age = max(age, l.Now.Sub(h.SinceTime))
+	}
+	return age
+}
+
+// wantedFor returns how long somebody has waited or polled for a lock, or -1 if nobody does.
+func wantedFor(l LockInfo) time.Duration {
+	age := time.Duration(-1)
+	for _, since := range []LogTime{l.WaitingSince, l.Attempts.RefusedSince} {
+		if since != 0 {
+			age = max(age, l.Now.Sub(since))
+		}
+	}
+	return age
+}
+
+// mergeWaitGraphs keeps the order of each cluster's trees. Nodes do not send the sums of the waiting times, so it estimates them.
+func mergeWaitGraphs(shares []share[*lockstepv1.WaitGraph], limit int) *WaitGraph {
+	graph := &WaitGraph{Read: readOf(shares, 0)}
+	unread := make([][]BlockingLock, len(shares))
+	for i, share := range shares {
+		part := waitGraph(share.answer)
+		forEach(part.Roots, share.from.origin().blockingLock)
+		forEach(part.Sessions, share.from.origin().session)
+		unread[i] = part.Roots
+		graph.TotalRoots += part.TotalRoots
+		graph.TotalWaiters += part.TotalWaiters
+		graph.Sessions = append(graph.Sessions, part.Sessions...)
+	}
+	weight := func(l BlockingLock) float64 {
+		if l.Deadlock {
+			return math.Inf(1)
+		}
+		return float64(l.Waiters) * graph.Read.Of(l.Cluster).Now.Sub(l.WaitingSince).Seconds()
+	}
+	for range min(cmp.Or(limit, defaultRoots), maxRoots) {
+		i := firstOf(unread, func(a, b BlockingLock) int { return cmp.Compare(weight(b), weight(a)) })
+		if i < 0 {
+			break
+		}
+		graph.Roots, unread[i] = append(graph.Roots, unread[i][0]), unread[i][1:]
+	}
+	return graph
+}

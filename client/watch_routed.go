@@ -1,0 +1,254 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine/routes"
+)
+
+// watchSource is a watch of one cluster or of several. Its last item has ReasonMoved if the owners of its paths change.
+type watchSource interface {
+	// next waits for the next item. It returns false if ctx ends first.
+	next(ctx context.Context) (watchItem, bool)
+	// confirm asks for a proof, and returns its number. Unlike the other methods, it is safe for concurrent use.
+	confirm() uint64
+	// gap returns what to tell the program if another watch replaces this one, or nil if this one has never begun.
+	gap() *CompactedError
+	stop()
+}
+
+var (
+	_ watchSource = (*watch)(nil)
+	_ watchSource = (*mergedWatch)(nil)
+)
+
+// watched returns the clients of the clusters that a watch needs. That of "/" needs all: each has sessions, and may have
+// paths that the principal will be allowed to read later.
+func (c *Client) watched(prefix string, all routes.Routes) ([]*Client, error) {
+	if !c.routing() {
+		return []*Client{c.one}, nil
+	}
+	names := all.Below(prefix).Owners()
+	if prefix == routes.Root {
+		names = slices.Compact(slices.Sorted(slices.Values(append(names, c.router.clusters().Names()...))))
+	}
+	return c.router.clients(names)
+}
+
+// startWatch starts a watch at the clusters that the table names. present has the result of locate, or is nil.
+func (c *Client) startWatch(prefix string, o watchOptions, present map[*Client]*Position) watchSource {
+	var all routes.Routes
+	if c.routing() {
+		all = c.router.routes()
+	}
+	clients, err := c.watched(prefix, all)
+	if err == nil && o.after != nil && (len(clients) > 1 || !clients[0].hasPosition(*o.after, all.Find(prefix))) {
+		err = &Error{Err: ErrInvalid, Reason: ReasonMoved, Detail: "the position belongs to another cluster: begin with a listing"}
+	}
+	if err != nil {
+		return c.reader.watches.add(prefix, watchOptions{wrong: o.wrong, failure: err})
+	}
+	if !c.routing() {
+		return c.reader.watches.add(prefix, o)
+	}
+	start := func(one *Client, o watchOptions) *watch {
+		if o.listing && present[one] != nil {
+			o.after = present[one]
+		}
+		o.expects = func(table *routes.Table) bool { return agrees(all, prefix, one.Cluster(), table) }
+		w := one.reader.watches.add(prefix, o)
+		w.untrack = c.router.track(&pendingRequest{at: one, interrupt: w.interrupt, needed: func() bool {
+			return c.router.leadsTo(one, prefix) || prefix == routes.Root && !c.router.isRemoved(one)
+		}})
+		return w
+	}
+	if len(clients) == 1 {
+		return start(clients[0], o)
+	}
+	return mergeWatches(clients, o, start)
+}
+
+// hasPosition reports whether a position of a path with this route belongs to the log of the client's own cluster. One without
+// a name is older than the federation, and so belongs to the first owner.
+func (c *Client) hasPosition(p Position, route routes.Route) bool {
+	if p.Cluster() != "" {
+		return p.Cluster() == c.Cluster()
+	}
+	return p == Position{} || route.Number == 0
+}
+
+// locate brings the table up to date for a prefix, and returns the present position of each owner. A listing from a node that is behind
+// that position could show the state before a move.
+func (c *Client) locate(ctx context.Context, prefix string, options readOptions) (map[*Client]*Position, error) {
+	g := gathering[*lockstepv1.LockList]{client: c, op: "watch", prefix: prefix, options: options}
+	g.fetch = func(ctx context.Context, one *Client, _ bool) (*lockstepv1.LockList, error) {
+		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: prefix, Limit: 1}}}
+		return readOwn(ctx, one, g.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
+	}
+	shares, err := g.gather(ctx)
+	present := map[*Client]*Position{}
+	for _, s := range shares {
+		present[s.from] = new(position(s.answer.GetInfo().GetPosition()))
+	}
+	return present, err
+}
+
+// routedWatch is a watch that follows its paths from cluster to cluster.
+type routedWatch struct {
+	client  *Client
+	prefix  string
+	options watchOptions
+	// source is nil while the owners are being located.
+	source watchSource
+	// gone is yielded in the place of the next listing, unless it is nil.
+	gone *CompactedError
+	// tries counts the sources and searches in a row that have yielded nothing.
+	tries int
+}
+
+// next waits for the next item. It returns false if the watch ended without one.
+func (w *routedWatch) next(ctx context.Context) (watchItem, bool) {
+	for {
+		if w.source == nil {
+			switch err := w.restart(ctx); {
+			case ctx.Err() != nil:
+				return watchItem{}, false
+			case err == nil:
+			case !Retryable(err):
+				return watchItem{err: err, last: true}, true
+			case w.options.confirm > 0:
+				return unconfirmedItem(err), true
+			}
+			continue
+		}
+		item, ok := w.source.next(ctx)
+		if !item.last || !errors.Is(item.err, ReasonMoved) || !w.client.routing() {
+			return w.deliver(item), ok
+		}
+		if !w.options.listing { // otherwise the program has no state yet, or knows of a gap
+			w.noteGap(w.source.gap())
+		}
+		w.stop()
+	}
+}
+
+func unconfirmedItem(why error) watchItem {
+	event := Event{Kind: EventUnconfirmed}
+	if e, is := errors.AsType[*Error](why); is {
+		event.Cluster = e.Cluster
+	}
+	return watchItem{event: event}
+}
+
+// noteGap makes the watch continue with a listing, unless gone is nil.
+func (w *routedWatch) noteGap(gone *CompactedError) {
+	if gone != nil {
+		w.gone = gone
+		w.options.listing, w.options.after = true, nil
+	}
+}
+
+// deliver returns an item as the program gets it.
+func (w *routedWatch) deliver(item watchItem) watchItem {
+	if item.event.Kind == EventUnconfirmed {
+		return item
+	}
+	if item.event.Kind == EventListing && w.gone != nil {
+		item = watchItem{err: w.gone.with(item.event)}
+	}
+	w.options.listing, w.options.after = false, nil
+	w.gone, w.tries = nil, 0
+	return item
+}
+
+// restart finds the owners, and starts a source there.
+func (w *routedWatch) restart(ctx context.Context) error {
+	c := w.client
+	if w.tries > 0 {
+		c.pause(ctx, min(w.tries, maxProbeTries))
+	}
+	w.tries++
+	present, err := c.locate(ctx, w.prefix, readOptions{timeout: max(w.options.confirm, c.cfg.DialTimeout)})
+	if err != nil {
+		return err
+	}
+	if err := w.checkPosition(); err != nil {
+		return err
+	}
+	w.source = c.startWatch(w.prefix, w.options, present)
+	return nil
+}
+
+// checkPosition decides what becomes of the position of WatchAfter, once the table is up to date.
+func (w *routedWatch) checkPosition() error {
+	all := w.client.router.routes()
+	switch clients, err := w.client.watched(w.prefix, all); {
+	case w.options.after == nil || err != nil:
+	case w.options.listing:
+		w.options.after = nil // the present is not older
+	case len(clients) > 1:
+		return &Error{Op: "watch", Path: w.prefix, Err: ErrInvalid, Detail: "the watch covers several clusters, " +
+			"and a position belongs to one: begin with a listing, or watch a narrower prefix"}
+	case !clients[0].hasPosition(*w.options.after, all.Find(w.prefix)):
+		w.noteGap(&CompactedError{Moved: true})
+	}
+	return nil
+}
+
+func (w *routedWatch) stop() {
+	if w.source != nil {
+		w.source.stop()
+		w.source = nil
+	}
+}
+
+func (w *watch) confirm() uint64 {
+	w.hub.mu.Lock()
+	defer w.hub.mu.Unlock()
+	return w.confirmLocked()
+}
+
+func (w *watch) gap() *CompactedError {
+	w.hub.mu.Lock()
+	defer w.hub.mu.Unlock()
+	if !w.admitted && w.after == nil && w.gone == nil {
+		return nil
+	}
+	return new(*cmp.Or(w.gone, &CompactedError{Moved: true}))
+}
+
+// interrupt ends the watch as a move does.
+func (w *watch) interrupt() {
+	w.hub.mu.Lock()
+	defer w.hub.mu.Unlock()
+	w.failLocked(errRerouted)
+}
+
+// acceptsLocked reports whether a subscription that began under a table covers the paths that the watch expects of this cluster. A watch
+// that resumes needs no further check, because the node ends it at the next move.
+func (w *watch) acceptsLocked(table *routes.Table) bool {
+	resumes := w.admitted && !w.listing
+	return resumes || w.expects == nil || w.expects(table)
+}
+
+// startedLocked handles the first frame of a subscription.
+func (h *watchHub) startedLocked(s *subscription, m *lockstepv1.WatchStarted) {
+	table, err := h.link.client.parseTable(m.GetRoutes())
+	s.table = table
+	for w := range s.watches {
+		if err != nil || !w.acceptsLocked(table) {
+			w.failLocked(cmp.Or[error](err, errRerouted))
+			delete(s.watches, w)
+			w.subscription = nil
+			continue
+		}
+		w.admitted = true
+	}
+	if s.state == subscriptionStarting {
+		h.runLocked(s, position(m.GetPosition()))
+	}
+}
