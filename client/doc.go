@@ -30,6 +30,7 @@
 //   - [Client.ListLocks], [Client.Watch] and [Client.Explain] show who holds locks and who waits.
 //   - The packages election, semaphore, rwlock and barrier, below this one, are recipes built on locks.
 //   - Package [lockstep/client/admin] is for operators: members, rights, backups and the audit log.
+//   - If the paths are divided among several clusters, the client finds them by itself. Only explicit sessions need [Client.For].
 //
 // # Validity
 //

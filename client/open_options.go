@@ -79,7 +79,7 @@ func WithBreakerTimeout(d time.Duration) Option {
 }
 
 // WithOnlyEndpoints makes the client connect to its endpoints alone, and never to the addresses that nodes tell it. Use it behind a
-// load balancer, an ingress or a tunnel.
+// load balancer, an ingress or a tunnel. It applies to one cluster: the configuration file says how to reach others of its federation.
 func WithOnlyEndpoints() Option { return func(o *openOptions) { o.onlyEndpoints = true } }
 
 // WithServerName sets the name that the client asks for in TLS (SNI), for an ingress that routes by it. The ingress must pass TLS
