@@ -55,7 +55,7 @@ func askLease[A any](ctx context.Context, l *Lease, q *query, get func(*lockstep
 func leaseErrorRank(err error) int {
 	e, _ := errors.AsType[*Error](err)
 	switch {
-	case e == errRerouted:
+	case errors.Is(err, ReasonMoved):
 		return 0
 	case errors.Is(err, ErrLost) && e.Limit == "": // otherwise the cluster knows why it has ended
 		return 1

@@ -345,3 +345,27 @@ func TestOpenInBackgroundNeedsNoAnswer(t *testing.T) {
 	require.NoError(t, err)
 	c.Close()
 }
+
+func TestOpenReachesOtherClustersAsItsFileSays(t *testing.T) {
+	isolated(t)
+	dir := filepath.Join(node(t), "client")
+	endpoint, err := os.ReadFile(filepath.Join(dir, "endpoints"))
+	require.NoError(t, err)
+	// Only the entry of the cluster has its address, and the transport that its node speaks.
+	dial := func(ca string) (*client.Client, error) {
+		const own = "    cert: client.pem\n    key: client-key.pem\n"
+		file := filepath.Join(dir, "client.yaml")
+		text := "clusters:\n  home:\n    endpoints: ['127.0.0.1:1']\n    transport: tcp\n    ca: ca.pem\n" + own +
+			"  test:\n    endpoints: ['" + strings.TrimSpace(string(endpoint)) + "']\n    transport: quic\n    ca: " + ca + "\n" + own
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+		home, err := client.Open(t.Context(), client.WithConfigFile(file), client.WithCluster("home"), client.WithBackgroundConnect())
+		require.NoError(t, err)
+		t.Cleanup(func() { home.Close() })
+		return home.AdminBackend().Dial("test", nil)
+	}
+	other, err := dial("ca.pem")
+	require.NoError(t, err)
+	defer other.Close()
+	require.NoError(t, errOf(other.Value(t.Context(), "/a")))
+	require.ErrorContains(t, errOf(dial("client.pem")), "Endpoints is empty", "it has another authority")
+}

@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/federation"
 )
 
 func (f *federated) list(c *client.Client, prefix string) []string {
@@ -149,5 +151,52 @@ func TestRouting_WatchNamesASilentCluster(t *testing.T) {
 		require.Equal(t, []string{"/orders/1@b", "unconfirmed@a"}, slices.Compact(watch()))
 		listing := f.watch(c, "/", client.WatchConfirm(400*time.Millisecond), client.WatchListing())
 		require.Equal(t, []string{"unconfirmed@a"}, slices.Compact(listing()))
+	})
+}
+
+func TestRouting_WatchShowsWhatThePrincipalMayReadLater(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		operator := f.open("a")
+		list := admin.ACL{Rules: []admin.AccessRule{{Principal: "operator", Path: "/", Rights: admin.RightAdmin}}}
+		allow := func(path string) {
+			list.Rules = append(list.Rules, admin.AccessRule{Principal: "team", Path: path, Rights: admin.RightRead})
+			for name := range f.Clusters {
+				cluster := admin.New(f.open(name))
+				access, err := cluster.Access(t.Context())
+				require.NoError(t, err)
+				require.NoError(t, cluster.SetACL(t.Context(), list, access.Version, false /* force */))
+			}
+		}
+		allow("/users")
+		team, _ := f.Clusters["a"].ConnectAs(t, "team")
+		watch := f.watch(team, "/")
+		f.set(operator, "/orders/1", "v")
+		f.Move(t, "/users", "c")
+		require.Equal(t, []string{"gap []"}, watch())
+		require.Empty(t, f.list(team, "/"))
+		require.ErrorIs(t, errOf(team.Value(t.Context(), "/orders/1")), client.ReasonForbidden)
+
+		allow("/orders")
+		require.Equal(t, []string{"/orders/1@b"}, f.list(team, "/"))
+		later := f.watch(team, "/")
+		f.set(operator, "/orders/2", "v")
+		require.Equal(t, []string{"/orders/2@b"}, watch())
+		require.Equal(t, []string{"/orders/2@b"}, later())
+	})
+}
+
+func TestRouting_WatchOfEverythingOutlivesItsClusters(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c := f.open("a")
+		watch := f.watch(c, "/", client.WatchConfirm(time.Second))
+		for _, step := range []struct{ removed, then string }{{"c", "confirmed@"}, {"a", "confirmed@b"}} {
+			name := step.removed
+			require.NoError(t, f.NewOperator(t, "b").Remove(t.Context(), name, "b", federation.MoveOptions{}))
+			f.Clusters[name].Crash(name + "1")
+			f.sleep(5 * time.Second)
+			require.Contains(t, watch(), "gap []")
+			require.Equal(t, []string{step.then}, slices.Compact(watch()))
+		}
+		require.ErrorIs(t, c.Lease("a secret that nobody knows").Release(t.Context()), client.ErrLost)
 	})
 }

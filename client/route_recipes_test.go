@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -167,5 +169,50 @@ func TestRouting_NothingFailsOrGoesBackWhileARangeMoves(t *testing.T) {
 		value, err := f.open("a").Value(t.Context(), path)
 		require.NoError(t, err)
 		require.Len(t, value.Data, len(names)*rounds)
+	})
+}
+
+func TestRouting_CacheKeepsItsPromiseAtANodeThatMissesAMove(t *testing.T) {
+	inFederationOf(t, 3 /* nodes */, func(t *testing.T, f *federated) {
+		b, writer, ctx := f.Clusters["b"], f.open("a"), t.Context()
+		near := b.Followers()[0]
+		k := cache.New(f.open("b", func(cfg *client.Config, deps *client.Deps) {
+			network, host := b.Client("operator")
+			cfg.NearestReads, deps.Network = true, network
+			for _, far := range slices.DeleteFunc(b.Names(), func(name string) bool { return name == near }) {
+				b.Net().SetLatency(host, far, 20*time.Millisecond)
+			}
+		}), "/orders")
+		defer k.Close()
+		value := func(path string) string {
+			v, err := k.Value(ctx, path)
+			require.NoError(t, err)
+			return string(v.Data)
+		}
+		for range 50 { // so the positions of b are higher than those of c
+			f.set(writer, "/orders/1/x", "old")
+		}
+		f.sleep(time.Second)
+		require.Equal(t, "old", value("/orders/1/x"))
+		require.Empty(t, value("/orders/2"))
+
+		b.Isolate(near)
+		f.Move(t, "/orders", "c")
+		f.set(writer, "/orders/1/x", "new")
+		f.set(writer, "/orders/2", "new")
+		require.Equal(t, "old", value("/orders/1/x"), "the watch has missed the move")
+		require.NoError(t, errOf(k.List(ctx, "/orders/1")))
+		require.Equal(t, "new", value("/orders/1/x"), "answers never go back")
+		f.sleep(cache.DefaultBound)
+		require.Equal(t, "new", value("/orders/2"))
+		require.NoError(t, k.Sync(ctx))
+	})
+}
+
+func TestRouting_GroupNeedsOneCluster(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		member, _ := f.spread()
+		_, err := members.Join(t.Context(), f.open("a"), "/orders", strings.TrimPrefix(member, "/orders/"), []byte("v"))
+		require.ErrorIs(t, err, client.ReasonApart)
 	})
 }

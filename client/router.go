@@ -136,6 +136,8 @@ func (r *router) learn(table *routes.Table, prefer bool) {
 		return // the configuration also names unrelated clusters
 	case old == nil:
 		defer close(r.learned)
+	case old.Confirmed && !table.Confirmed:
+		return // anybody can restore a backup, so its epoch counts only once the others name it
 	case !table.Confirmed, old.Confirmed && !prefer:
 		next = *old
 	}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -58,7 +59,11 @@ func (g *Grant) SetValue(ctx context.Context, data []byte, opts ...ValueOption) 
 	if over {
 		return 0, &Error{Op: opWrite, Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: why}
 	}
-	return s.SetValue(ctx, g.Path(), data, append(slices.Clip(opts), ForToken(token))...)
+	version, err := s.SetValue(ctx, g.Path(), data, append(slices.Clip(opts), ForToken(token))...)
+	if errors.Is(err, ReasonMoved) { // a held lock never moves
+		return 0, &Error{Op: opWrite, Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld}
+	}
+	return version, err
 }
 
 // SetValue writes the value of a lock that nobody holds, at most MaxValue bytes, and returns its version. Empty data

@@ -9,6 +9,9 @@ import (
 	"lockstep/client"
 )
 
+// maxRedirects bounds how often Enter looks for the cluster of the barrier again. A client that is bound to another never finds it.
+const maxRedirects = 10
+
 // Double is a double barrier: nobody enters before n participants are there, and nobody leaves
 // before all of them want to leave. Each participant holds a shared lock. If one dies, the others
 // no longer wait for it when they leave; when they enter, another participant must take its place.
@@ -58,7 +61,8 @@ func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) 
 		if err == nil {
 			return in, nil
 		}
-		if s != nil || owner == c || in.grant != nil || !errors.Is(err, client.ReasonMoved) || !c.Backoff(ctx, tries) {
+		canFollow := in.grant == nil && (s == nil || s.Client().Cluster() == owner.Cluster()) && tries < maxRedirects
+		if !errors.Is(err, client.ReasonMoved) || !canFollow || !c.Backoff(ctx, tries) {
 			return nil, err
 		}
 	}

@@ -15,8 +15,6 @@ const (
 	gateName = ".gate"
 	// nameWait outlasts a session with the default TTL, and a change of leader.
 	nameWait = 20 * time.Second
-
-	spreadGroup = "the group is a spread namespace, but its members need one cluster: use a path below it as the group"
 )
 
 // ErrNameInUse is returned by Join if another process keeps the name.
@@ -111,11 +109,22 @@ func (m *Membership) passGate(ctx context.Context, change func() error, opts ...
 	gate := m.grant.Session().Lock(path.Dir(m.grant.Path())+"/"+gateName, client.WithMode(client.ModeShared))
 	for tries := 0; ; tries++ {
 		err := gate.Do(ctx, func(context.Context, *client.Grant) error { return change() }, opts...)
-		if errors.Is(err, client.ReasonMoved) && m.grant.Held() {
-			return &client.Error{Op: "pass", Path: gate.Path(), Err: client.ErrInvalid, Reason: client.ReasonApart, Detail: spreadGroup}
+		if errors.Is(err, client.ReasonMoved) {
+			return m.gateMoved(gate.Path())
 		}
 		if !errors.Is(err, client.ReasonDeadlock) || !m.client.Backoff(ctx, tries) {
 			return err
 		}
+	}
+}
+
+// gateMoved returns the error for a gate that another cluster owns. A held lock never moves, so it is apart, or the member is out.
+func (m *Membership) gateMoved(gate string) error {
+	if !m.grant.Held() {
+		return &client.Error{Op: "pass", Path: gate, Err: client.ErrLost, Detail: "the group has moved to another cluster: join again"}
+	}
+	return &client.Error{
+		Op: "pass", Path: gate, Err: client.ErrInvalid, Reason: client.ReasonApart,
+		Detail: "the group is a spread namespace, but its members need one cluster: use a path below it as the group",
 	}
 }

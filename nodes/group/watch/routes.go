@@ -39,11 +39,11 @@ func (w *watch) isForeign(e *engine.Event) bool {
 	return len(e.Path) > len(root) && !w.routes.Serves(e.Path)
 }
 
-// reroute applies an event that changes the table, and reports whether the watch goes on.
+// reroute applies an event that changes the table, and reports whether the watch goes on. The event counts even if it precedes the
+// position of a watcher that is ahead of this node, because WatchStarted has described the paths before it.
 func (w *watch) reroute(e *engine.Event) bool {
 	w.routes = e.Routes.After
-	known := e.Position.Compare(w.after) <= 0 // from a node that is ahead of this one
-	return w.served() && (known || !e.Routes.Concerns(w.prefix))
+	return w.served() && !e.Routes.Concerns(w.prefix)
 }
 
 // reroute ends the watches that a change of the table concerns. It ignores rights, because the watcher may get more of them later.
