@@ -13,7 +13,7 @@ import (
 //lockstep:copy member(*lockstepv1.Member) client.Member
 //lockstep:copy deadlock(*lockstepv1.Deadlock) Deadlock
 //lockstep:copy leftoverInfo(*lockstepv1.Leftover) Leftover
-//lockstep:copy historyGap(*lockstepv1.HistoryGap) HistoryGap FromStart=- Until=timeOfDay(UntilNs) Since=timeOfDay(SinceNs)
+//lockstep:copy historyGap(*lockstepv1.HistoryGap) HistoryGap FromStart=- Cluster=- Until=timeOfDay(UntilNs) Since=timeOfDay(SinceNs)
 //lockstep:copy memberInfo(*lockstepv1.MemberInfo) MemberInfo Leader=Leading
 //lockstep:copy status(*lockstepv1.Status) Status LogClock=timeOfDay(LogClockNs) DiskFree=- LagTime=LagNs
 //lockstep:copy finding(*lockstepv1.Cluster_Finding) Finding

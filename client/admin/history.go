@@ -85,6 +85,8 @@ type HistoryRecord struct {
 	N     uint32 `json:"n"`
 	// Node is set if only this node has the record.
 	Node string `json:"node,omitempty"`
+	// Cluster is for callers that merge the histories of several clusters. History leaves it empty.
+	Cluster string `json:"cluster,omitempty"`
 }
 
 // HistoryGap is a time for which records are missing.
@@ -103,6 +105,8 @@ type HistoryGap struct {
 	Lost uint64 `json:"lost,omitempty"`
 	// Since is the time of the first missing record.
 	Since time.Time `json:"since,omitzero"`
+	// Cluster is as in HistoryRecord.
+	Cluster string `json:"cluster,omitempty"`
 }
 
 // HistoryNode is a node whose audit log was asked for.

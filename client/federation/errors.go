@@ -14,7 +14,8 @@ type ClusterError struct {
 }
 
 func (e *ClusterError) Error() string {
-	return "cluster " + e.Cluster + ": " + strings.TrimPrefix(e.Err.Error(), "lockstep: ")
+	name := "cluster " + e.Cluster + ": " // some errors of package client have it, too
+	return name + strings.Replace(strings.TrimPrefix(e.Err.Error(), "lockstep: "), name, "", 1)
 }
 
 // Unwrap returns Err.

@@ -42,7 +42,7 @@ type Step struct {
 	Range routes.Range `json:"range"`
 	From  string       `json:"from"`
 	To    string       `json:"to"`
-	Phase Phase        `json:"phase"`
+	Phase Phase        `json:"phase,omitempty"`
 	// State is what the source had in the range when it was last asked.
 	State admin.RangeState `json:"state"`
 	// Copied counts the values that the target has got.

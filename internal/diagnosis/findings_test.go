@@ -71,3 +71,13 @@ func TestExpiry(t *testing.T) {
 	assert.Equal(t, []string{"x expires in 29 days, on 2027-01-20"}, Expiry("x", today.AddDate(0, 0, 29), today))
 	assert.Equal(t, []string{"x expired on 2026-12-21"}, Expiry("x", today.AddDate(0, 0, -1), today))
 }
+
+func TestOnlyTheLeaderSaysThatAClusterIsUnconfirmed(t *testing.T) {
+	c := &lockstepv1.Cluster{Leader: "n1", Nodes: []*lockstepv1.Cluster_Node{
+		{Member: &lockstepv1.Member{Node: "n1"}, Status: &lockstepv1.Status{}},
+		{Member: &lockstepv1.Member{Node: "n2"}, Status: &lockstepv1.Status{Unconfirmed: true}},
+	}}
+	assert.Empty(t, Findings(c, time.Time{}))
+	c.Leader = "n2"
+	assert.Contains(t, Findings(c, time.Time{})[0].GetWhat(), "serves no path")
+}

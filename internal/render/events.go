@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -25,7 +26,8 @@ func WriteEvent(w io.Writer, f Format, e client.Event) error {
 func printEvent(w io.Writer, position client.Position, at time.Time, kind, text string, locks []client.LockInfo) error {
 	const columns = "%-12s %-29s %-15s %s\n"
 	var p page
-	p.printf(columns, position, clock(at), kind, text)
+	where := cmp.Or(onlyIf(position != client.Position{}, position.String()), none) // several clusters have no common position
+	p.printf(columns, where, clock(at), kind, text)
 	for _, l := range locks {
 		p.printf(columns, "", "", "  "+strings.ToLower(l.State.String()), lockLine(l))
 	}
@@ -61,11 +63,17 @@ func WriteGap(w io.Writer, f Format, gap *client.CompactedError) error {
 		}{"history gone", gap.Oldest, gap.Position, gap.Locks}, clockOf(gap.Time, gap.Clock))
 	}
 	text := fmt.Sprintf("%s; what is held at %v:", WhyGap(gap), gap.Position)
+	if gap.Position == (client.Position{}) { // of several clusters
+		text = WhyGap(gap) + "; what is held now:"
+	}
 	return printEvent(w, gap.Position, gap.Clock, "history gone", text, gap.Locks)
 }
 
 // WhyGap says why a watch has missed events.
 func WhyGap(gap *client.CompactedError) string {
+	if gap.Moved {
+		return "paths have moved to another cluster"
+	}
 	if gap.Restored {
 		return "the cluster was restored, which may have undone recent changes"
 	}

@@ -32,20 +32,23 @@ func WriteHistory(w io.Writer, f Format, h *admin.History, v HistoryView) error 
 	if len(h.Records) == 0 {
 		return emptyResult("The audit log has no such record%s.\n%s", Lines(below(v.Prefix)), Lines(v.notes(h)))
 	}
-	t := newTable("WHEN", "WHAT", "PATH", "WHO", "CLIENT", "HELD>", "TOKEN>", "WHY")
-	epoch := v.Epoch
+	t := newTable("WHEN", "CLUSTER", "WHAT", "PATH", "WHO", "CLIENT", "HELD>", "TOKEN>", "WHY")
+	epochs := map[string]uint64{"": v.Epoch} // by cluster
 	for i := range h.Records {
 		r := &h.Records[i]
 		if r.Node == "" { // a node also writes records of its own before it has learned the epoch
-			if r.Epoch < epoch {
-				t.add("", "new epoch", "", "", "", "", "", "the cluster was restored or recovered: grants below this line may have no end")
+			if r.Epoch < epochs[r.Cluster] {
+				t.add("", r.Cluster, "new epoch", "", "", "", "", "",
+					"the cluster was restored or recovered: grants below this line may have no end")
 			}
-			epoch = r.Epoch
+			epochs[r.Cluster] = r.Epoch
 		}
 		what := r.Action + onlyIf(r.By != "", ", held by") // the principal is the one who lost the lock
 		held := onlyIf(r.HeldMS > 0, span(time.Duration(r.HeldMS)*time.Millisecond))
-		t.add(r.Time.In(v.Zone).Format(time.DateTime), what, r.Path, r.Principal, cmp.Or(clientOf(r), r.Host), held, unlessZero(r.Token), why(r))
+		t.add(r.Time.In(v.Zone).Format(time.DateTime), r.Cluster, what, r.Path, r.Principal, cmp.Or(clientOf(r), r.Host),
+			held, unlessZero(r.Token), why(r))
 	}
+	t.column("CLUSTER", h.Records[0].Cluster != "")
 	// Rows without a path read as rows about the prefix.
 	t.column("PATH", slices.ContainsFunc(h.Records, func(r admin.HistoryRecord) bool { return cmp.Or(r.Path, "/") != v.Prefix }))
 	var p page
@@ -102,18 +105,19 @@ func (v HistoryView) notes(h *admin.History) string {
 	}
 	for _, gap := range h.Missing {
 		at := gap.Until.In(v.Zone).Format(time.DateTime)
+		in := onlyIf(gap.Cluster != "", "Cluster "+quote.Text(gap.Cluster)+": ")
 		switch {
 		case gap.Of != "":
 			if !gap.Until.Before(v.Since) {
 				notes = append(notes,
-					leftOut(gap)+" between "+gap.Since.In(v.Zone).Format(time.DateTime)+" and "+at+" are missing: there were too many.")
+					in+leftOut(gap)+" between "+gap.Since.In(v.Zone).Format(time.DateTime)+" and "+at+" are missing: there were too many.")
 			}
 		case gap.Until.IsZero():
-			notes = append(notes, "The audit log is empty.")
+			notes = append(notes, in+"The audit log is empty.")
 		case gap.FromStart && (v.Since.IsZero() || v.Since.Before(gap.Until)):
-			notes = append(notes, "The audit log begins at "+at+".")
+			notes = append(notes, in+"The audit log begins at "+at+".")
 		case !gap.FromStart && !gap.Until.Before(v.Since):
-			notes = append(notes, "Records from before "+at+" are missing on all nodes that answered.")
+			notes = append(notes, in+"Records from before "+at+" are missing on all nodes that answered.")
 		}
 	}
 	for _, n := range h.Nodes {

@@ -42,6 +42,16 @@ var writers = map[string]any{
 	"WriteWaiters":   WriteWaiters, "WriteMembers": WriteMembers, "WriteReleased": WriteReleased, "WriteRules": WriteRules,
 	"WriteUsage": WriteUsage, "WriteLeftovers": WriteLeftovers,
 	"WriteDeadlocks": WriteDeadlocks, "WriteStatus": WriteStatus, "WriteTop": WriteTop,
+	"WriteRoutes": WriteRoutes, "WriteMoves": WriteMoves, "WriteParts": WriteParts,
+	"WriteMoved": func(w io.Writer, _ Format, s MoveStep) error { return WriteMoved(w, s.Step) },
+	"WriteStatus of one cluster": func(w io.Writer, f Format, c Cluster) error {
+		c.Federation = nil
+		return WriteStatus(w, f, c)
+	},
+	"WriteTop of one cluster": func(w io.Writer, f Format, t Top) error {
+		t.Clusters, t.Cluster.Problem = nil, ""
+		return WriteTop(w, f, t, ByQueue)
+	},
 }
 
 // fill sets every string in v to the hostile name, and every number to n, and every slice to n%3 elements,

@@ -12,6 +12,7 @@ import (
 	"lockstep/client/federation"
 	"lockstep/engine/routes"
 	"lockstep/internal/phrase"
+	"lockstep/internal/quote"
 )
 
 // Routes is the output of `lockstep routes`.
@@ -89,7 +90,8 @@ func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
 		})
 	case m.State() == routes.Leaving:
 		v.Findings = append(v.Findings, admin.Finding{
-			What: "Cluster " + m.Name + " is leaving, and takes no ranges.", Remedy: "To finish: `lockstep routes remove " + m.Name + "`.",
+			What:   "Cluster " + m.Name + " is leaving, and takes no ranges.",
+			Remedy: "To finish: `lockstep routes remove " + quote.Arg(m.Name) + "`.",
 		})
 	}
 	v.Clusters = append(v.Clusters, RoutesCluster{m.Name, state, nonNil(m.Addresses)})
@@ -121,8 +123,10 @@ func (v *Routes) AddDifferences(all []federation.Difference) {
 }
 
 // Critical reports whether some paths may be unavailable.
-func (v *Routes) Critical() bool {
-	return slices.ContainsFunc(v.Findings, func(f admin.Finding) bool { return f.Critical })
+func (v *Routes) Critical() bool { return critical(v.Findings) }
+
+func critical(all []admin.Finding) bool {
+	return slices.ContainsFunc(all, func(f admin.Finding) bool { return f.Critical })
 }
 
 // WriteRoutes prints the routes and the clusters.
@@ -205,7 +209,8 @@ func WriteMoves(w io.Writer, f Format, m Moves) error {
 
 // WriteMoved prints a line for a step that was made.
 func WriteMoved(w io.Writer, s federation.Step) error {
-	return Fprintf(w, "Moved %s from %s to %s: %s, paused for %s.\n", s.Range.String(), s.From, s.To, counted(s.Copied, "value"), span(s.Paused))
+	return Fprintf(w, "Moved %s from %s to %s: %s, paused for %s.\n", s.Range.String(), s.From, s.To,
+		counted(s.Copied, "value"), span(s.Paused))
 }
 
 // inTheWay lists the locks for which a step has to wait.
@@ -225,6 +230,6 @@ func (p *page) inTheWay(s *MoveStep) {
 	}
 	p.section("", t)
 	if more := s.State.Busy - uint64(len(s.State.Locks)); more > 0 {
-		p.printf("... and %d more; to see all: lockstep locks %s\n", more, s.Range.Prefix)
+		p.printf("... and %d more; to see all: lockstep locks %s\n", more, quote.Arg(s.Range.Prefix))
 	}
 }

@@ -44,6 +44,9 @@ type Cluster struct {
 	SplitBrain []SplitBrain `json:"split_brain,omitempty"`
 	// Warnings says what needs an operator soon: certificates that expire, disks that get full, and the like.
 	Warnings []string `json:"warnings,omitempty"`
+	// Federation is nil unless the other clusters of a federation were asked. Problem says why such a cluster has not answered.
+	Federation *Federation `json:"federation,omitempty"`
+	Problem    string      `json:"problem,omitempty"`
 }
 
 // NewCluster combines the answers of the nodes.
@@ -105,6 +108,9 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 	if f != Table {
 		return Document(w, f, c)
 	}
+	if c.Federation != nil {
+		return writeFederation(w, c)
+	}
 	t := newTable("NODE", "ADDRESS", "ROLE", "TERM>", "POSITION>", "LAG>", "SNAPSHOT>", "UP>", "CERTIFICATE", "VERSION")
 	var leader *admin.Status
 	for _, n := range c.Nodes {
@@ -153,12 +159,15 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 	case slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.OtherProtocol }):
 		p.printf("Some nodes speak another version of the protocol. They may serve clients of their own version. Run the same version\n" +
 			"on all nodes and clients. See \"Upgrading\" in docs/run.md.\n")
-	case c.Cluster == "":
+	case !slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Status != nil }):
 		p.printf("No node answers. If the nodes are far away or busy, raise --timeout. Otherwise start the cluster, or point to it with\n" +
 			"--endpoints or --data.\n")
 	default:
 		what, remedy := diagnosis.Outage(c.message())
 		p.printf("%s\n%s\n", what, remedy)
+	}
+	if leader != nil && leader.Unconfirmed {
+		p.printf("It SERVES NO PATH until its routes are confirmed: see `lockstep routes`.\n")
 	}
 	p.splitBrain(c)
 	return p.print(w)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -56,12 +57,57 @@ type Top struct {
 	// Jeopardy is the number of sessions in jeopardy.
 	Jeopardy int             `json:"sessions_in_jeopardy"`
 	Read     client.ReadInfo `json:"read"`
+	// Clusters is empty without a federation. With one, Cluster and Read are those of the first, and the other fields cover all.
+	Clusters []TopCluster `json:"clusters,omitempty"`
+}
+
+// TopCluster is the part of a Top that its headline shows.
+type TopCluster struct {
+	Cluster
+	Grants   float64 `json:"grants_per_second"`
+	Jeopardy int     `json:"sessions_in_jeopardy"`
+}
+
+// JoinTops joins the samples of the clusters of a federation. A principal has a row for each, because quotas count in each cluster.
+func JoinTops(parts []Top) Top {
+	all := Top{Cluster: parts[0].Cluster, Read: parts[0].Read, Requests: map[string]float64{}, Locks: []TopLock{}, Sessions: []TopSession{}}
+	for _, t := range parts {
+		all.Clusters = append(all.Clusters, TopCluster{t.Cluster, t.Grants, t.Jeopardy})
+		all.Period = max(all.Period, t.Period)
+		all.Grants += t.Grants
+		all.Jeopardy += t.Jeopardy
+		maps.Copy(all.Requests, t.Requests)
+		all.Locks = append(all.Locks, t.Locks...)
+		all.Sessions = append(all.Sessions, t.Sessions...)
+		for _, p := range t.Principals {
+			p.Cluster = t.Cluster.Cluster
+			all.Principals = append(all.Principals, p)
+		}
+	}
+	slices.SortStableFunc(all.Principals, func(a, b PrincipalUsage) int { return cmp.Compare(b.Memory+b.ValueBytes, a.Memory+a.ValueBytes) })
+	return all
+}
+
+func (t *Top) clusters() []TopCluster {
+	if len(t.Clusters) == 0 {
+		return []TopCluster{{t.Cluster, t.Grants, t.Jeopardy}}
+	}
+	return t.Clusters
+}
+
+// Nodes returns the nodes of all clusters.
+func (t *Top) Nodes() (all []Node) {
+	for _, c := range t.clusters() {
+		all = append(all, c.Nodes...)
+	}
+	return all
 }
 
 // TopLock is a lock that is held or waited for.
 type TopLock struct {
-	Path string      `json:"path"`
-	Mode client.Mode `json:"mode,omitempty"`
+	Path    string      `json:"path"`
+	Cluster string      `json:"cluster,omitempty"`
+	Mode    client.Mode `json:"mode,omitempty"`
 	// Waiters is the length of the queue. Waited is how long the first of them has waited, and Waiter its client.
 	Waiters uint32        `json:"waiters"`
 	Waited  time.Duration `json:"waited_ns"`
@@ -82,6 +128,7 @@ const minShownRate = 0.1
 // TopSession is a session with locks, waiting requests, or other requests.
 type TopSession struct {
 	Session   client.SessionID `json:"session"`
+	Cluster   string           `json:"cluster,omitempty"`
 	State     client.State     `json:"state"`
 	Label     string           `json:"label,omitempty"`
 	Principal string           `json:"principal"`
@@ -103,6 +150,7 @@ func (t *Top) AddLocks(found *client.FoundLocks) {
 			continue
 		}
 		row := TopLock{Path: l.Path, Waiters: l.Waiters, Attempts: l.Attempts, Holders: len(l.Holders) + int(l.MoreHolders)}
+		row.Cluster = l.Cluster
 		for _, h := range l.Holders {
 			if held := t.Read.Passed(h.SinceTime, now); row.Holder == "" || held > row.Held {
 				row.Held = max(held, 0)
@@ -133,7 +181,7 @@ func (t *Top) AddSessions(sessions []client.SessionInfo) {
 		}
 		if !s.Lease && (s.Grants+s.Waiters > 0 || s.Requests >= minShownRate) {
 			t.Sessions = append(t.Sessions, TopSession{
-				Session: s.Session, State: s.State, Label: quote.Text(s.Label), Principal: s.Principal,
+				Session: s.Session, Cluster: s.Cluster, State: s.State, Label: quote.Text(s.Label), Principal: s.Principal,
 				Grants: s.Grants, Waiters: s.Waiters, Silence: s.Silence, Requests: s.Requests, Address: s.Address,
 			})
 		}
@@ -178,9 +226,12 @@ func WriteTop(w io.Writer, f Format, t Top, by TopOrder) error {
 		return Document(w, f, t)
 	}
 	var p page
-	p.printf("%s\n\n", t.headline())
+	for _, c := range t.clusters() {
+		p.printf("%s\n", t.headline(c))
+	}
+	p.printf("\n")
 	nodes := newTable("NODE", "ROLE", "LAG>", "CLIENTS>", "REQUESTS/S>", "UP>", "VERSION")
-	for _, n := range t.Cluster.Nodes {
+	for _, n := range t.Nodes() {
 		if n.Status == nil {
 			nodes.add(n.Node, "no answer")
 			continue
@@ -189,19 +240,21 @@ func WriteTop(w io.Writer, f Format, t Top, by TopOrder) error {
 		nodes.add(n.Node, n.Status.Role, number(n.Lag), number(n.Status.Clients), onlyIf(known, fmt.Sprintf("%.0f", rate)),
 			span(n.Status.Uptime), n.Status.Version)
 	}
-	locks := newTable("LOCK", "WAITERS>", "REFUSED>", "WAITED>", "FIRST WAITER", "MODE", "HELD>", "ENDS", "HOLDER")
+	locks := newTable("LOCK", "CLUSTER", "WAITERS>", "REFUSED>", "WAITED>", "FIRST WAITER", "MODE", "HELD>", "ENDS", "HOLDER")
 	for _, l := range t.Locks {
 		holder := l.Holder + onlyIf(l.Holders > 1, fmt.Sprintf(" and %d more", l.Holders-1))
-		locks.add(l.Path, number(l.Waiters), refusedShare(l.Attempts), onlyIf(l.Waiter != "", span(l.Waited)), l.Waiter,
+		locks.add(l.Path, l.Cluster, number(l.Waiters), refusedShare(l.Attempts), onlyIf(l.Waiter != "", span(l.Waited)), l.Waiter,
 			onlyIf(l.Holders > 0, l.Mode.String()), onlyIf(l.Holders > 0, span(l.Held)), l.Ends, holder)
 	}
 	locks.column("REFUSED>", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.Attempts.Refused > 0 }))
 	locks.column("ENDS", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.Ends != "" }))
-	sessions := newTable("SESSION>", "STATE", "LOCKS>", "WAITING>", "REQUESTS/S>", "SILENT>", "LABEL", "PRINCIPAL", "ADDRESS")
+	sessions := newTable("SESSION>", "CLUSTER", "STATE", "LOCKS>", "WAITING>", "REQUESTS/S>", "SILENT>", "LABEL", "PRINCIPAL", "ADDRESS")
 	for _, s := range t.Sessions {
-		sessions.add(number(s.Session), s.State.String(), number(s.Grants), number(s.Waiters), perSecond(s.Requests),
+		sessions.add(number(s.Session), s.Cluster, s.State.String(), number(s.Grants), number(s.Waiters), perSecond(s.Requests),
 			onlyIf(s.Silence > 0, span(s.Silence)), s.Label, s.Principal, s.Address)
 	}
+	locks.column("CLUSTER", len(t.Clusters) > 0)
+	sessions.column("CLUSTER", len(t.Clusters) > 0)
 	p.table(nodes)
 	if by == ByRequests { // a screen cuts off what comes last
 		p.section("\nSessions by requests:\n", sessions)
@@ -216,8 +269,10 @@ func WriteTop(w io.Writer, f Format, t Top, by TopOrder) error {
 }
 
 // headline sums up the cluster in one line.
-func (t *Top) headline() string {
-	c := t.Cluster
+func (t *Top) headline(c TopCluster) string {
+	if c.Problem != "" {
+		return c.Cluster.Cluster + ": MISSING BELOW: " + c.Problem
+	}
 	s := "no leader with a quorum"
 	if c.Quorum {
 		s = c.Leader + " leads"
@@ -226,13 +281,13 @@ func (t *Top) headline() string {
 		if n.Status == nil || c.Leader != "" && n.Node != c.Leader {
 			continue
 		}
-		s += " · " + counted(n.Status.Sessions, "session") + onlyIf(t.Jeopardy > 0, fmt.Sprintf(" (%d in jeopardy)", t.Jeopardy))
+		s += " · " + counted(n.Status.Sessions, "session") + onlyIf(c.Jeopardy > 0, fmt.Sprintf(" (%d in jeopardy)", c.Jeopardy))
 		s += andLeases(" · ", n.Status.Leases)
 		s += fmt.Sprintf(" · %s · %s", counted(n.Status.Locks, "lock"), counted(n.Status.Waiters, "waiter"))
 		break
 	}
-	s += onlyIf(t.Period > 0, fmt.Sprintf(" · %.0f grants/s", t.Grants))
-	return fmt.Sprintf("%s: %s", cmp.Or(c.Cluster, "Lockstep"), s)
+	s += onlyIf(t.Period > 0, fmt.Sprintf(" · %.0f grants/s", c.Grants))
+	return fmt.Sprintf("%s: %s", cmp.Or(c.Cluster.Cluster, "Lockstep"), s)
 }
 
 // Clip returns text with at most the given numbers of lines and columns.

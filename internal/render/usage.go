@@ -21,6 +21,8 @@ type Usage struct {
 type PrincipalUsage struct {
 	admin.Usage
 	Quota admin.Quota `json:"quota,omitzero"`
+	// Cluster is set in a list of several clusters.
+	Cluster string `json:"cluster,omitempty"`
 }
 
 // NewUsage returns what principals use, next to their quotas.
@@ -28,7 +30,7 @@ func NewUsage(a *admin.Access) Usage {
 	u := Usage{Principals: []PrincipalUsage{}, Read: a.Read}
 	quotas := access.List(a.ACL)
 	for _, used := range a.Usage {
-		u.Principals = append(u.Principals, PrincipalUsage{used, admin.Quota(quotas.QuotaOf(used.Principal))})
+		u.Principals = append(u.Principals, PrincipalUsage{Usage: used, Quota: admin.Quota(quotas.QuotaOf(used.Principal))})
 	}
 	return u
 }
@@ -45,13 +47,14 @@ func WriteUsage(w io.Writer, f Format, u Usage) error {
 }
 
 func usageTable(principals []PrincipalUsage) *table {
-	t := newTable("PRINCIPAL", "SESSIONS>", "LEASES>", "LOCKS>", "WAITING>", "LEFT BEHIND>", "VALUES>", "RULES>", "MEMORY>",
+	t := newTable("PRINCIPAL", "CLUSTER", "SESSIONS>", "LEASES>", "LOCKS>", "WAITING>", "LEFT BEHIND>", "VALUES>", "RULES>", "MEMORY>",
 		"REQUESTS/S>", "MOSTLY FROM")
 	for _, p := range principals {
-		t.add(p.Principal, ofQuota(p.Sessions, p.Quota.Sessions), number(p.Leases),
+		t.add(p.Principal, p.Cluster, ofQuota(p.Sessions, p.Quota.Sessions), number(p.Leases),
 			ofQuota(p.Locks, p.Quota.Locks), ofQuota(p.Waiters, p.Quota.Waiters),
 			number(p.Leftovers), number(p.Values), number(p.Rules), phrase.Size(int64(p.Memory+p.ValueBytes)), perSecond(p.Requests), p.Busiest)
 	}
+	t.column("CLUSTER", len(principals) > 0 && principals[0].Cluster != "")
 	t.column("LEASES>", slices.ContainsFunc(principals, func(p PrincipalUsage) bool { return p.Leases > 0 }))
 	return t
 }

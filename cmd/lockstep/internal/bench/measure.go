@@ -88,12 +88,16 @@ func connect(ctx context.Context, cfg Config, row Row, dial Dial) (workers []*wo
 			}
 			clients = append(clients, c)
 		}
-		s, err := clients[len(clients)-1].NewSession(ctx, client.WithTTL(ttl), client.WithLabel("bench"))
+		path := fmt.Sprintf("%s/%d", cfg.Prefix, i%cmp.Or(row.Locks, row.Clients))
+		owner, err := clients[len(clients)-1].For(ctx, path)
 		if err != nil {
 			return workers, closeAll, err
 		}
-		n := i % cmp.Or(row.Locks, row.Clients)
-		workers = append(workers, &worker{session: s, lock: s.Lock(fmt.Sprintf("%s/%d", cfg.Prefix, n))})
+		s, err := owner.NewSession(ctx, client.WithTTL(ttl), client.WithLabel("bench"))
+		if err != nil {
+			return workers, closeAll, err
+		}
+		workers = append(workers, &worker{session: s, lock: s.Lock(path)})
 	}
 	return workers, closeAll, nil
 }

@@ -33,6 +33,8 @@ type Connector struct {
 	// Label names this process in the audit log. If it is empty, the program's version does.
 	Label string
 
+	// perCluster is set if the command concerns one cluster of a federation.
+	perCluster bool
 	// upToDate is set if the command has the flag --stale, and it was not given.
 	upToDate bool
 	verbose  bool
@@ -68,6 +70,17 @@ func (conn *Connector) Open(ctx context.Context) (*client.Client, error) {
 
 // OpenPool connects to the cluster and spreads sessions over the given number of connections.
 func (conn *Connector) OpenPool(ctx context.Context, connections int) (*client.Client, error) {
+	c, err := conn.dial(ctx, connections)
+	if err != nil {
+		c, err = conn.dialInFederation(ctx, connections, err)
+	}
+	if err == nil && conn.perCluster {
+		conn.NoteCluster(c)
+	}
+	return c, err
+}
+
+func (conn *Connector) dial(ctx context.Context, connections int) (*client.Client, error) {
 	if conn.Timeout <= 0 {
 		return nil, Usagef("lockstep: --timeout %v is not positive: want a time such as 10s", conn.Timeout)
 	}

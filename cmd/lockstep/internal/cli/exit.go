@@ -104,7 +104,6 @@ var generalExits = []exitRule{
 	{client.ReasonNamespaceInUse, ExitNotAcquired, "see which locks are held there: lockstep locks PATH"},
 	{client.ReasonMembership, ExitNotAcquired, ""},
 	{client.ReasonRoutes, ExitNotAcquired, ""},
-	{client.ReasonMoving, ExitUnavailable, "see which ranges are moving or have no owner: lockstep routes"},
 	{client.ReasonMoved, ExitUnavailable, "run the command again; to see who serves the path: lockstep routes"},
 	{client.ReasonUpgradeConflict, ExitNotAcquired, "release the lock and acquire it again in the new mode"},
 	{client.ReasonRevoked, ExitLost, ""},
@@ -116,6 +115,7 @@ var generalExits = []exitRule{
 	{socket.ErrOtherUser, ExitNotPermitted, "run lockstep as the user who started `lockstep lock`, such as with sudo -u USER"},
 	{client.ReasonNotHeld, ExitLost, ""},
 	{client.ErrTimeout, ExitNotAcquired, "wait longer with --wait, or see the queue: lockstep waiters"},
+	{client.ReasonMoving, ExitUnavailable, "see which ranges are moving or have no owner: lockstep routes"},
 	{client.ReasonLimit, ExitNotAcquired, "try again later; docs/reference.md lists the limits"},
 	{client.ErrLost, ExitLost, ""},
 	{client.ReasonVersion, ExitUnavailable, "compare `lockstep version` with `lockstepd version` on each node; " +
@@ -200,7 +200,7 @@ func Message(err error) string {
 	if before, after, found := strings.Cut(text, ": "+unknownOutcome); found { // the request matters here, and comes first
 		return strings.Replace(before, ": the service is not available", "", 1) + after + "; " + unknownOutcome
 	}
-	parts := strings.Split(unavailable.ReplaceAllString(text, "$1"), ": ")
+	parts := strings.Split(unavailable.ReplaceAllString(text, "$1$2"), ": ")
 	for i := len(parts) - 2; i > 0; i-- {
 		if strings.Contains(parts[i], " ") && strings.HasPrefix(parts[i+1], parts[i]+" ") { // the next part repeats this one
 			parts = slices.Delete(parts, i, i+1)
@@ -212,8 +212,9 @@ func Message(err error) string {
 // unknownOutcome is the client's message for a request that may have taken effect.
 var unknownOutcome = strings.TrimPrefix(client.ErrOutcomeUnknown.Error(), "lockstep: ")
 
-// unavailable matches the client's prefix before the cause: "list locks /: the service is not available: ".
-var unavailable = regexp.MustCompile(`(^|: )(?:[^:]+: )?the service is not available: `)
+// unavailable matches the client's prefix before the cause: "list locks /: the service is not available: ". The name of a
+// cluster in it must stay.
+var unavailable = regexp.MustCompile(`(^|: )(?:[^:]+: )??(cluster \S+: )?the service is not available: `)
 
 // packages matches package names at the start of a message, but not the same words at the end of a sentence, a path or a
 // key.

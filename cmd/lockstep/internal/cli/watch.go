@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"time"
 
 	"lockstep/client"
+	"lockstep/internal/phrase"
 )
 
 // confirmInterval is how often a watch proves that it is current. An election takes less.
@@ -15,16 +17,20 @@ const confirmInterval = 2500 * time.Millisecond
 // look like an idle cluster.
 func Watch(ctx context.Context, c *client.Client, out Output, prefix string, opts ...client.WatchOption) iter.Seq2[client.Event, error] {
 	return func(yield func(client.Event, error) bool) {
-		last := client.EventConfirmed
+		silent := map[string]bool{} // by cluster
 		for event, err := range c.Watch(ctx, prefix, append(opts, client.WatchConfirm(confirmInterval))...) {
 			switch event.Kind { //nolint:exhaustive // the caller gets all others
-			case last:
 			case client.EventUnconfirmed:
-				last = event.Kind
-				out.Notef("the service has no leader, or does not answer; waiting for it. To see which nodes answer: lockstep status")
+				if !silent[event.Cluster] {
+					who := cmp.Or(phrase.If(event.Cluster != "", "cluster "+event.Cluster), "the service")
+					out.Notef("%s has no leader, or does not answer; waiting for it. To see which nodes answer: lockstep status", who)
+				}
+				silent[event.Cluster] = true
 			case client.EventConfirmed:
-				last = event.Kind
-				out.Notef("the service is available again")
+				if len(silent) > 0 {
+					out.Notef("the service is available again")
+				}
+				clear(silent)
 			default:
 				if !yield(event, err) {
 					return

@@ -82,7 +82,11 @@ func (d *Demo) crash(ctx context.Context) error {
 		return err
 	}
 	defer c.Close()
-	s, err := c.NewSession(ctx, client.WithLabel(label("cron", "batch", 2, "sales-report")), client.WithTTL(ttl))
+	owner, err := c.For(ctx, Root)
+	if err != nil {
+		return err
+	}
+	s, err := owner.NewSession(ctx, client.WithLabel(label("cron", "batch", 2, "sales-report")), client.WithTTL(ttl))
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/internal/render"
 )
 
@@ -26,20 +27,25 @@ of the first owner was refused, so that the others could continue.` + cli.StaleH
 	read := cli.AddReadFlags(conn, cmd)
 	cmd.Flags().BoolVar(&dot, "dot", false, "print a graph in Graphviz's DOT language")
 	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
-		var l render.Deadlocks
-		var err error
-		l.Deadlocks, l.Read, err = admin.New(c).ListDeadlocks(ctx, read.Options()...)
-		if err == nil && len(l.Deadlocks) == 0 {
-			err = checkReadAccess(ctx, c, read.Options())
-		}
-		if err != nil {
-			return err
-		}
-		l.Clients = sessionLabels(l.Deadlocks)
 		if dot {
-			return render.DeadlocksDOT(out.Stdout, l)
+			*read.Format = render.Table // DOT ignores the headings of clusters, which begin with #
 		}
-		return render.WriteDeadlocks(out.Stdout, *read.Format, l)
+		return query.PrintAll(ctx, c, out, read, "/", func(c *client.Client, out cli.Output, format render.Format) error {
+			var l render.Deadlocks
+			var err error
+			l.Deadlocks, l.Read, err = admin.New(c).ListDeadlocks(ctx, read.Options()...)
+			if err == nil && len(l.Deadlocks) == 0 {
+				err = checkReadAccess(ctx, c, read.Options())
+			}
+			if err != nil {
+				return err
+			}
+			l.Clients = sessionLabels(l.Deadlocks)
+			if dot {
+				return render.DeadlocksDOT(out.Stdout, l)
+			}
+			return render.WriteDeadlocks(out.Stdout, format, l)
+		})
 	})
 	return cmd
 }

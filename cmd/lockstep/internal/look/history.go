@@ -90,7 +90,7 @@ Without --action, it shows all except session-opened and session-ended.`,
 		// The search may take longer than --timeout, which bounds each of its requests.
 		notice := time.AfterFunc(slowSearch, func() { out.Notef("still searching: the audit logs are large, or a node does not answer") })
 		defer notice.Stop()
-		h, err := admin.New(c).History(cmd.Context(), q)
+		h, err := searchHistory(cmd.Context(), c, q)
 		if err != nil && (h == nil || len(h.Records) == 0) {
 			return err
 		}

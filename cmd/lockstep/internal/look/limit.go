@@ -38,9 +38,9 @@ func (f *limitFlag) get(format render.Format) int {
 	return int(min(f.value, math.MaxInt32))
 }
 
-// note says how many entries were left out, if any. narrow names what selects fewer.
-func (f *limitFlag) note(shown int, total uint64, narrow string) {
+// noteLimit says how many entries were left out, if any. narrow names what selects fewer.
+func noteLimit(out cli.Output, shown int, total uint64, narrow string) {
 	if uint64(shown) < total {
-		f.out.Notef("%d more, %d in all; narrow the list with %s, or see all with --limit 0", total-uint64(shown), total, narrow)
+		out.Notef("%d more, %d in all; narrow the list with %s, or see all with --limit 0", total-uint64(shown), total, narrow)
 	}
 }

@@ -41,16 +41,18 @@ longest queue, and --sort age with the oldest grant.` + limitHelp + cli.StaleHel
 		ctx, options := flags.Paged(conn.Timeout)
 		searched := search != client.LockSearch{}
 		search.Prefix, search.Order, search.Limit = cli.Prefix(args), client.LockOrder(order()), limit.get(*flags.Format)
-		l, err := query.Locks(ctx, c, search, options)
-		if err != nil {
-			return err
-		}
-		l.Searched = searched
-		if err := render.WriteLocks(out.Stdout, *flags.Format, l, search.Prefix); err != nil {
-			return err
-		}
-		limit.note(len(l.Locks), l.Total, "PREFIX, --search, --client or --host")
-		return nil
+		return query.PrintAll(ctx, c, out, flags, search.Prefix, func(c *client.Client, out cli.Output, format render.Format) error {
+			l, err := query.Locks(ctx, c, search, options)
+			if err != nil {
+				return err
+			}
+			l.Searched = searched
+			if err := render.WriteLocks(out.Stdout, format, l, search.Prefix); err != nil {
+				return err
+			}
+			noteLimit(out, len(l.Locks), l.Total, "PREFIX, --search, --client or --host")
+			return nil
+		})
 	})
 	return cmd
 }
@@ -96,20 +98,22 @@ with at most a minute left. Texts match in any place and ignore case.` + limitHe
 		}
 		searched := search != client.SessionSearch{}
 		search.Order, search.Limit = client.SessionOrder(order()), limit.get(*flags.Format)
-		l, err := query.Sessions(ctx, c, cli.Prefix(args), search, options)
-		if err == nil && len(l.Sessions) == 0 {
-			err = checkReadAccess(ctx, c, options)
-		}
-		if err != nil {
-			return err
-		}
-		l.Searched = searched
-		l.Sum()
-		if err := render.WriteSessions(out.Stdout, *flags.Format, l); err != nil {
-			return err
-		}
-		limit.note(len(l.Sessions), l.Total, "--client, --host, --ending or --no-leases")
-		return nil
+		return query.PrintAll(ctx, c, out, flags, cli.Prefix(args), func(c *client.Client, out cli.Output, format render.Format) error {
+			l, err := query.Sessions(ctx, c, cli.Prefix(args), search, options)
+			if err == nil && len(l.Sessions) == 0 {
+				err = checkReadAccess(ctx, c, options)
+			}
+			if err != nil {
+				return err
+			}
+			l.Searched = searched
+			l.Sum()
+			if err := render.WriteSessions(out.Stdout, format, l); err != nil {
+				return err
+			}
+			noteLimit(out, len(l.Sessions), l.Total, "--client, --host, --ending or --no-leases")
+			return nil
+		})
 	})
 	return cmd
 }
@@ -135,21 +139,27 @@ Large trees are cut, with counts of the rest. A terminal gets 20 trees, and othe
 	flags := cli.AddReadFlags(conn, cmd)
 	tree := cmd.Flags().Bool("tree", false, "show who waits for whom, with the first blockers at the top")
 	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
-		if *tree {
-			return printTrees(ctx, c, out, cli.Prefix(args), flags)
+		trees := maxTrees
+		if *flags.Format == render.Table && cli.IsTerminal(out.Stdout) {
+			trees = terminalTrees
 		}
-		var l render.Waiters
-		var err error
-		l.Waiters, err = query.Collect(c.ListWaiters(ctx, cli.Prefix(args), flags.Options()...), &l.Read)
-		if err != nil {
-			return err
-		}
-		l.Now = l.Read.Now
-		l.Sessions, err = c.FindSessions(ctx, render.Involved(nil, l.Waiters), flags.Options()...)
-		if err != nil {
-			return err
-		}
-		return render.WriteWaiters(out.Stdout, *flags.Format, l, cli.Prefix(args))
+		return query.PrintAll(ctx, c, out, flags, cli.Prefix(args), func(c *client.Client, out cli.Output, format render.Format) error {
+			if *tree {
+				return printTrees(ctx, c, out, format, cli.Prefix(args), trees, flags.Options())
+			}
+			var l render.Waiters
+			var err error
+			l.Waiters, err = query.Collect(c.ListWaiters(ctx, cli.Prefix(args), flags.Options()...), &l.Read)
+			if err != nil {
+				return err
+			}
+			l.Now = l.Read.Now
+			l.Sessions, err = c.FindSessions(ctx, render.Involved(nil, l.Waiters), flags.Options()...)
+			if err != nil {
+				return err
+			}
+			return render.WriteWaiters(out.Stdout, format, l, cli.Prefix(args))
+		})
 	})
 	return cmd
 }
@@ -157,16 +167,14 @@ Large trees are cut, with counts of the rest. A terminal gets 20 trees, and othe
 // terminalTrees is how many trees a terminal gets, and maxTrees how many a node sends at most.
 const terminalTrees, maxTrees = 20, 500
 
-func printTrees(ctx context.Context, c *client.Client, out cli.Output, prefix string, flags *cli.ReadFlags) error {
-	limit := maxTrees
-	if *flags.Format == render.Table && cli.IsTerminal(out.Stdout) {
-		limit = terminalTrees
-	}
-	g, err := c.WaitGraph(ctx, prefix, limit, flags.Options()...)
+func printTrees(
+	ctx context.Context, c *client.Client, out cli.Output, format render.Format, prefix string, limit int, options []client.ReadOption,
+) error {
+	g, err := c.WaitGraph(ctx, prefix, limit, options...)
 	if err != nil {
 		return err
 	}
-	if err := render.WriteWaitGraph(out.Stdout, *flags.Format, *g, prefix); err != nil {
+	if err := render.WriteWaitGraph(out.Stdout, format, *g, prefix); err != nil {
 		return err
 	}
 	if len(g.Roots) < int(g.TotalRoots) {

@@ -2,6 +2,7 @@ package look
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -90,5 +91,9 @@ func printTop(
 	}
 	t.Sort(by)
 	t.Cut(topRows)
-	return render.WriteTop(out.Stdout, f, t, by)
+	err = render.WriteTop(out.Stdout, f, t, by)
+	if err == nil && slices.ContainsFunc(t.Clusters, func(c render.TopCluster) bool { return c.Problem != "" }) {
+		return cli.ExitError(cli.ExitUnavailable)
+	}
+	return err
 }

@@ -91,6 +91,9 @@ func listACL(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
 type aclFlags struct {
 	format      *render.Format
 	dryRun, yes bool
+	// version, unless it is 0, is from file. The list that "lockstep acl" shows must still have it.
+	file    string
+	version uint64
 }
 
 func addACLFlags(cmd *cobra.Command) *aclFlags {
@@ -265,14 +268,8 @@ a revocation that the cluster has, because it accepts these certificates again.`
 		if err != nil {
 			return err
 		}
+		flags.file, flags.version = args[0], version
 		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
-			if version != 0 && version != now.Version {
-				return next, &client.Error{
-					Op: "load " + args[0], Err: client.ErrInvalid, Reason: client.ReasonValueChanged,
-					Detail: fmt.Sprintf("it has version %d, but the cluster now has version %d: compare them, then remove the version from the file",
-						version, now.Version),
-				}
-			}
 			if ended := access.Readmitted(now.ACL, next); len(ended) > 0 && !flags.yes && !flags.dryRun {
 				for _, r := range ended {
 					out.Notef("%s would be accepted again.", render.Certificates(r))
@@ -305,56 +302,6 @@ func checkRulePath(cmd *cobra.Command, path string) error {
 		return nil
 	}
 	return cli.CheckPath(cmd.CommandPath(), path)
-}
-
-// changeACL changes the access control list. It starts over if somebody else changes it meanwhile.
-func changeACL(
-	ctx context.Context, conn *cli.Connector, out cli.Output, flags *aclFlags, change func(now *admin.Access) (admin.ACL, error),
-) error {
-	conn.Label = cli.Label("acl") // several people may share an operator's certificate
-	return conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
-		for {
-			now, err := accessAsOperator(ctx, c, "change rights")
-			if err != nil {
-				return err
-			}
-			next, err := change(now)
-			if err != nil {
-				return err
-			}
-			printAffectedPasswords(out, now, next)
-			result := render.AccessChange{
-				Added: difference(next.Rules, now.Rules), Removed: difference(now.Rules, next.Rules),
-				AddedQuotas: difference(next.Quotas, now.Quotas), RemovedQuotas: difference(now.Quotas, next.Quotas),
-				Revoked: access.Readmitted(next, now.ACL), Readmitted: access.Readmitted(now.ACL, next),
-			}
-			result.Losses, err = losses(ctx, c, now.ACL, next)
-			if err != nil {
-				return err
-			}
-			if flags.dryRun {
-				result.Refusal = access.Refusal(now.ACL, next, now.Principal, flags.yes)
-			}
-			switch {
-			case flags.dryRun, access.Equal(now.ACL, next):
-				return render.WriteAccessChange(out.Stdout, *flags.format, result)
-			case len(result.Losses) > 0 && !flags.yes:
-				for line := range strings.Lines(render.Losses(result.Losses)) {
-					out.Notef("%s", strings.TrimSpace(line))
-				}
-				return errLosses
-			}
-			err = admin.New(c).SetACL(ctx, next, now.Version, flags.yes)
-			switch {
-			case errors.Is(err, client.ReasonValueChanged):
-				continue
-			case err != nil:
-				return err
-			}
-			result.Changed = true
-			return render.WriteAccessChange(out.Stdout, *flags.format, result)
-		}
-	})
 }
 
 // accessAsOperator returns the whole access control list, or an error for op if the client is not an operator.

@@ -2,13 +2,16 @@ package operate
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/internal/render"
 )
 
 // nodePrefix is the prefix of the principals of nodes.
@@ -23,7 +26,11 @@ func unusedCertificates(
 	ctx context.Context, conn *cli.Connector, out cli.Output, node string,
 ) (unused []admin.RevokedCertificate, err error) {
 	err = conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
-		for _, n := range query.Nodes(ctx, c) {
+		nodes, err := allNodes(ctx, c)
+		if err != nil && !slices.ContainsFunc(nodes, func(n render.Node) bool { return n.Node == node }) {
+			return fmt.Errorf("%w: %w; start that cluster, or give a time with --before", errUnknownCertificate, err)
+		}
+		for _, n := range nodes {
 			if node != "*" && node != n.Node {
 				continue
 			}
@@ -42,4 +49,21 @@ func unusedCertificates(
 		return nil
 	})
 	return unused, err
+}
+
+// allNodes returns the nodes of all clusters that answer, and the errors of the others. The clusters share their revocations.
+func allNodes(ctx context.Context, c *client.Client) ([]render.Node, error) {
+	clusters, err := c.Clusters(ctx)
+	if err != nil {
+		return nil, err
+	}
+	nodes := make([][]render.Node, len(clusters))
+	errs := query.Each(clusters, func(i int, c *client.Client) error {
+		if err := query.Connect(ctx, c); err != nil {
+			return err
+		}
+		nodes[i] = query.Nodes(ctx, c)
+		return nil
+	})
+	return slices.Concat(nodes...), errors.Join(errs...)
 }

@@ -10,6 +10,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/internal/render"
 )
 
@@ -28,11 +29,13 @@ Operators see the 1,000 principals with the highest usage. Other clients see onl
 	}
 	read := cli.AddReadFlags(conn, cmd)
 	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
-		found, err := admin.New(c).Access(ctx, read.Options()...)
-		if err != nil {
-			return err
-		}
-		return render.WriteUsage(out.Stdout, *read.Format, render.NewUsage(found))
+		return query.PrintAll(ctx, c, out, read, "/", func(c *client.Client, out cli.Output, format render.Format) error {
+			found, err := admin.New(c).Access(ctx, read.Options()...)
+			if err != nil {
+				return err
+			}
+			return render.WriteUsage(out.Stdout, format, render.NewUsage(found))
+		})
 	})
 	return cmd
 }
@@ -70,37 +73,41 @@ Exit codes: 0, or 75 if something could not be freed, such as the value of a loc
 			return err
 		}
 		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			var remover *client.Session
 			if free {
-				var err error
-				remover, err = c.NewSession(ctx, client.WithLabel(cli.Label("acl leftovers")))
+				ctx = cmd.Context() // it takes minutes to list and free a million locks
+			}
+			return query.PrintAll(ctx, c, out, read, prefix, func(c *client.Client, out cli.Output, format render.Format) error {
+				var remover *client.Session
+				if free {
+					var err error
+					remover, err = c.NewSession(ctx, client.WithLabel(cli.Label("acl leftovers")))
+					if err != nil {
+						return err
+					}
+					defer cli.EndSession(out, remover)
+				}
+				var l render.Leftovers
+				all, info, err := admin.New(c).ListLeftovers(ctx, prefix, principal, read.Options()...)
+				l.Read = info
 				if err != nil {
 					return err
 				}
-				defer cli.EndSession(out, remover)
-				ctx = cmd.Context() // it takes minutes to list and free a million locks
-			}
-			var l render.Leftovers
-			all, info, err := admin.New(c).ListLeftovers(ctx, prefix, principal, read.Options()...)
-			l.Read = info
-			if err != nil {
-				return err
-			}
-			for _, x := range all {
-				l.Leftovers = append(l.Leftovers, render.Leftover{Leftover: x})
-			}
-			if free {
-				if err := freeLeftovers(ctx, admin.InSession(remover), l.Leftovers); err != nil {
+				for _, x := range all {
+					l.Leftovers = append(l.Leftovers, render.Leftover{Leftover: x})
+				}
+				if free {
+					if err := freeLeftovers(ctx, admin.InSession(remover), l.Leftovers); err != nil {
+						return err
+					}
+				}
+				if err := render.WriteLeftovers(out.Stdout, format, l); err != nil {
 					return err
 				}
-			}
-			if err := render.WriteLeftovers(out.Stdout, *read.Format, l); err != nil {
-				return err
-			}
-			if slices.ContainsFunc(l.Leftovers, func(x render.Leftover) bool { return x.Problem != "" }) {
-				return cli.ExitError(cli.ExitNotAcquired)
-			}
-			return nil
+				if slices.ContainsFunc(l.Leftovers, func(x render.Leftover) bool { return x.Problem != "" }) {
+					return cli.ExitError(cli.ExitNotAcquired)
+				}
+				return nil
+			})
 		})
 	}
 	return cmd

@@ -10,13 +10,13 @@ import (
 func Commands(conn *cli.Connector, out cli.Output) []*cobra.Command {
 	return []*cobra.Command{
 		statusCommand(conn, out),
-		membersCommand(conn, out),
+		conn.PerCluster(membersCommand(conn, out)),
 		policyCommand(conn, out),
 		aclCommand(conn, out),
 		passwordsCommand(conn, out),
 		routesCommand(conn, out),
-		backupCommand(conn, out),
-		reportCommand(conn, out),
+		conn.PerCluster(backupCommand(conn, out)),
+		conn.PerCluster(reportCommand(conn, out)),
 		benchCommand(conn, out),
 	}
 }

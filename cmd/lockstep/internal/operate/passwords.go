@@ -2,6 +2,7 @@ package operate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -79,15 +80,26 @@ no caller uses it any more.`,
 		if err != nil {
 			return err
 		}
-		return changePasswords(conn, cmd, func(ctx context.Context, operator *admin.Client, list admin.ACL) error {
-			text, p, err := operator.IssuePassword(ctx, args[0], *note, wanted)
+		ctx := cmd.Context()
+		return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
+			source, list := e.first(), lists[e.first()].ACL
+			operator := admin.New(e.clusters[source])
+			issuing, cancel := context.WithTimeout(ctx, conn.Timeout)
+			defer cancel()
+			text, p, err := operator.IssuePassword(issuing, args[0], *note, wanted)
 			if err != nil {
 				return err
 			}
+			e.step(ctx, func(ctx context.Context, i int, c *client.Client) error {
+				if i == source {
+					return nil
+				}
+				return admin.New(c).CopyPassword(ctx, operator, p.ID)
+			})
 			result := render.NewPassword(p, list, time.Now())
 			result.Text = text
 			adviseOnPassword(out, p, list)
-			return render.WritePassword(out.Stdout, *format, result)
+			return errors.Join(render.WritePassword(out.Stdout, *format, result), e.err())
 		})
 	}
 	return cmd
@@ -133,12 +145,10 @@ What a caller may do, and how much, depends on its principal: see "lockstep acl 
 		if err != nil {
 			return err
 		}
-		return changePasswords(conn, cmd, func(ctx context.Context, operator *admin.Client, list admin.ACL) error {
-			p, err := operator.LimitPassword(ctx, passwordID(args[0]), edit)
-			if err != nil {
-				return err
-			}
-			return render.WritePassword(out.Stdout, *format, render.NewPassword(p, list, time.Now()))
+		id := passwordID(args[0])
+		return changePassword(conn, cmd, out, *format, id, func(ctx context.Context, a *admin.Client, list admin.ACL) (render.Password, error) {
+			p, err := a.LimitPassword(ctx, id, edit)
+			return render.NewPassword(p, list, time.Now()), err
 		})
 	}
 	return cmd
@@ -159,25 +169,53 @@ To revoke a leaked password, you can give the whole password instead of its ID.
 	}
 	format := render.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return changePasswords(conn, cmd, func(ctx context.Context, operator *admin.Client, _ admin.ACL) error {
-			p, err := operator.RevokePassword(ctx, passwordID(args[0]))
-			if err != nil {
-				return err
-			}
-			return render.WritePassword(out.Stdout, *format, render.Password{Password: p, State: render.PasswordRevoked})
+		id := passwordID(args[0])
+		return changePassword(conn, cmd, out, *format, id, func(ctx context.Context, a *admin.Client, _ admin.ACL) (render.Password, error) {
+			p, err := a.RevokePassword(ctx, id)
+			return render.Password{Password: p, State: render.PasswordRevoked}, err
 		})
 	}
 	return cmd
 }
 
-func changePasswords(conn *cli.Connector, cmd *cobra.Command, change func(context.Context, *admin.Client, admin.ACL) error) error {
+// changePasswords calls change with the list of each cluster, if at least one has answered. The lists of the others are nil.
+func changePasswords(conn *cli.Connector, cmd *cobra.Command, change func(*everywhere, []*admin.Access) error) error {
 	conn.Label = cli.Label("passwords") // several people may share an operator's certificate
-	return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-		now, err := accessAsOperator(ctx, c, cmd.Name()+" password")
-		if err != nil {
+	return changeEverywhere(cmd.Context(), conn, func(e *everywhere) error {
+		lists := make([]*admin.Access, len(e.clusters))
+		e.step(cmd.Context(), func(ctx context.Context, i int, c *client.Client) (err error) {
+			lists[i], err = accessAsOperator(ctx, c, cmd.Name()+" password")
 			return err
+		})
+		if e.first() < 0 {
+			return e.err()
 		}
-		return change(ctx, admin.New(c), now.ACL)
+		return change(e, lists)
+	})
+}
+
+// changePassword changes a password in all clusters that have it, and prints it.
+func changePassword(
+	conn *cli.Connector, cmd *cobra.Command, out cli.Output, format render.Format, id string,
+	change func(context.Context, *admin.Client, admin.ACL) (render.Password, error),
+) error {
+	has := func(list *admin.Access) bool {
+		return list != nil && slices.ContainsFunc(list.Passwords, func(p admin.Password) bool { return p.ID == id })
+	}
+	return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
+		results := make([]render.Password, len(lists))
+		e.step(cmd.Context(), func(ctx context.Context, i int, c *client.Client) (err error) {
+			if has(lists[i]) || !slices.ContainsFunc(lists, has) { // if none has it, the clusters say so
+				results[i], err = change(ctx, admin.New(c), lists[i].ACL)
+			}
+			return err
+		})
+		for i, list := range lists {
+			if has(list) && e.errs[i] == nil {
+				return errors.Join(render.WritePassword(out.Stdout, format, results[i]), e.err())
+			}
+		}
+		return errors.Join(e.errs...)
 	})
 }
 

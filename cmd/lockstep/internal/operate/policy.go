@@ -2,6 +2,8 @@ package operate
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -77,26 +79,50 @@ nothing in the namespace is locked.
 		if len(rules) > 0 && path == "" {
 			return cli.Usagef("lockstep policy: PATH is missing: specify a namespace such as /orders, or / for all namespaces without rules")
 		}
-		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			if len(rules) > 0 {
-				session, err := c.NewSession(ctx, client.WithLabel(cli.Label("policy")))
-				if err != nil {
-					return err
-				}
-				defer cli.EndSession(out, session)
-				if err := admin.InSession(session).SetRules(ctx, path, rules...); err != nil {
-					return err
-				}
-			}
+		show := func(ctx context.Context, c *client.Client) (err error) {
 			var l render.Rules
 			l.Rules, err = query.Collect(c.ListRules(ctx, path, read.Options()...), &l.Read)
 			if err != nil {
 				return err
 			}
 			return render.WriteRules(out.Stdout, *read.Format, l)
+		}
+		if len(rules) == 0 {
+			return conn.Do(cmd.Context(), show)
+		}
+		return changeEverywhere(cmd.Context(), conn, func(e *everywhere) error {
+			if err := setRules(cmd.Context(), e, out, path, rules); err != nil {
+				return err
+			}
+			return show(cmd.Context(), e.client)
 		})
 	}
 	return cmd
+}
+
+// setRules begins with the clusters that have the locks, because only they can refuse a change of a namespace in use.
+func setRules(ctx context.Context, e *everywhere, out cli.Output, path string, rules []admin.Rule) error {
+	owners, err := query.Owners(ctx, e.client, path)
+	if err != nil {
+		return err
+	}
+	for _, ofOwners := range []bool{true, false} {
+		e.step(ctx, func(ctx context.Context, _ int, c *client.Client) error {
+			if slices.ContainsFunc(owners, func(owner *client.Client) bool { return owner.Cluster() == c.Cluster() }) != ofOwners {
+				return nil
+			}
+			session, err := c.NewSession(ctx, client.WithLabel(cli.Label("policy")))
+			if err != nil {
+				return err
+			}
+			defer cli.EndSession(out, session)
+			return admin.InSession(session).SetRules(ctx, path, rules...)
+		})
+		if err := errors.Join(e.errs...); err != nil && ofOwners && len(owners) == 1 {
+			return err
+		}
+	}
+	return e.err()
 }
 
 // rules returns the rules that the flags set.

@@ -148,7 +148,8 @@ func (r *routesRun) checkSync(ctx context.Context, from string, yes bool) error 
 			return &cli.Error{
 				Text: "cluster " + m.Name + " has lost its data, and does not know who holds the locks of its ranges, so nothing was changed",
 				Code: cli.ExitNotAcquired,
-				Hint: "restore it; or wait until all its old holders have stopped, and then run: lockstep routes add " + cli.OptionalArg(m.Addresses, 0),
+				Hint: "restore it; or wait until all its old holders have stopped, and then run: lockstep routes add " +
+					cli.OptionalArg(m.Addresses, 0),
 			}
 		}
 	}

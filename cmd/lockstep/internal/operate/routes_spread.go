@@ -8,6 +8,7 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/engine/routes"
 	"lockstep/internal/phrase"
+	"lockstep/internal/quote"
 	"lockstep/internal/render"
 )
 
@@ -17,9 +18,9 @@ const spreadSample = 10_000
 const spreadEffects = `Spreading %[1]s cannot be undone. From then on, these are refused:
   - a lock or a value at %[1]s itself, such as one that keeps everybody out of the namespace;
   - one request for locks in different slots, such as %[1]s/1 and %[1]s/2. Give them one tag: %[1]s/{x}1 and %[1]s/{x}2;
-  - a group, a barrier or another recipe at %[1]s itself. Those further down, as at %[1]s/x, keep working.
+  - parts of a group or another recipe at %[1]s itself. Those further down, as at %[1]s/x, keep working.
 A sample of the namespace has %[2]s, in %[3]d of %[4]d slots. Only the second segment of a path chooses its slot.
-To see whether anybody has used %[1]s itself: lockstep history %[1]s --exact
+To see whether anybody has used %[1]s itself: lockstep history %[5]s --exact
 `
 
 var errSpreadUnconfirmed error = &cli.Error{
@@ -78,7 +79,7 @@ func (r *routesRun) explainSpread(ctx context.Context, namespace string) error {
 	if r.format != render.Table {
 		return render.Document(r.out.Stdout, r.format, map[string]any{"dry_run": true, "sampled_locks": locks, "used_slots": len(slots)})
 	}
-	return render.Fprintf(r.out.Stdout, spreadEffects, namespace, phrase.Count(locks, "lock"), len(slots), routes.Slots)
+	return render.Fprintf(r.out.Stdout, spreadEffects, namespace, phrase.Count(locks, "lock"), len(slots), routes.Slots, quote.Arg(namespace))
 }
 
 // namespaceArg checks that the first argument, if any, can be a range with this many slots.

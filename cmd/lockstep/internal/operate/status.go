@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -37,7 +38,9 @@ restore, and between two restarts. The exit code is 69 if that takes too long.
 It warns about certificates that expire within 30 days. While a certificate authority is being
 replaced, it shows which nodes trust which authority, and whose certificates are still old. It also
 warns when a disk has less than 1 GB left, when the audit log has lost records, and when nodes are
-too far apart for their timeouts, fall behind, or run different versions.`,
+too far apart for their timeouts, fall behind, or run different versions.
+
+If several clusters divide the paths, it covers all of them, except with --wait.`,
 		Example: `  lockstep status
   lockstep status --wait 1m && systemctl restart lockstepd
   lockstep status -o json | jq -e .quorum`,
@@ -54,6 +57,13 @@ too far apart for their timeouts, fall behind, or run different versions.`,
 			conn.Timeout = max(conn.Timeout, *wait+query.StatusTimeout+timeout) // the last poll takes time, too
 		}
 		err := conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			var federation *render.Federation
+			var asking sync.WaitGroup
+			if *wait > 0 {
+				conn.NoteCluster(c)
+			} else if c.Federated() {
+				asking.Go(func() { federation = federationStatus(cmd.Context(), c, timeout) })
+			}
 			cluster, missing, err := awaitReady(ctx, c, *wait, timeout)
 			if err != nil {
 				return err
@@ -62,6 +72,12 @@ too far apart for their timeouts, fall behind, or run different versions.`,
 				return cause // the nodes had no time to answer
 			}
 			explainMoves(ctx, c, &cluster)
+			asking.Wait()
+			if federation != nil {
+				cluster.Cluster = c.Cluster() // also if no node answers
+				cluster.Federation = federation
+				cluster.CheckOptions()
+			}
 			explainSilence(conn, cluster.Nodes)
 			cluster.Warnings = append(cluster.HealthWarnings(), cluster.Expiries(time.Now())...)
 			if own, _ := cli.CheckCertificate(conn.Locate(), time.Now()); own.Warning != "" {
@@ -70,10 +86,10 @@ too far apart for their timeouts, fall behind, or run different versions.`,
 			if err := render.WriteStatus(out.Stdout, *format, cluster); err != nil {
 				return err
 			}
-			if len(cluster.SplitBrain) > 0 {
+			if slices.ContainsFunc(cluster.All(), func(c render.Cluster) bool { return len(c.SplitBrain) > 0 }) {
 				return cli.ExitError(cli.ExitSplitBrain)
 			}
-			if !cluster.Quorum {
+			if !cluster.Available() {
 				return cli.ExitError(cli.ExitUnavailable)
 			}
 			if len(missing) > 0 {

@@ -2,6 +2,7 @@ package query
 
 import (
 	"context"
+	"slices"
 
 	"lockstep/client"
 )
@@ -15,7 +16,7 @@ func Collect[T any](list *client.List[T], read *client.ReadInfo) ([]T, error) {
 
 // Lock returns the lock at a path, or the zero value if it is unused, and which node answered.
 func Lock(ctx context.Context, c *client.Client, path string, options ...client.ReadOption) (client.LockInfo, client.ReadInfo, error) {
-	list := c.ListLocks(ctx, path, append(options, client.ReadPageSize(1))...)
+	list := c.ListLocks(ctx, path, append(slices.Clip(options), client.ReadPageSize(1))...)
 	for l, err := range list.All() {
 		if err != nil || l.Path == path {
 			return l, list.Read(), err

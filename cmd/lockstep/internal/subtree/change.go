@@ -44,6 +44,8 @@ type Item struct {
 	Error string `json:"error,omitempty"`
 
 	forbidden bool
+	// cluster is the cluster that has listed the item, or "" without a federation.
+	cluster string
 }
 
 // Change is one change of a subtree. Call Release or Clear once, and then Report.
@@ -139,5 +141,32 @@ func repeat(report func()) (stop func()) {
 	}
 }
 
-// endSession ignores errors, because the session holds no lock.
-func endSession(s *client.Session) { _ = cli.EndSessionWithin(s, answerGrace) }
+// sessions has a session for each cluster.
+type sessions map[string]*client.Session
+
+// openSessions opens a session in each cluster that has items. The caller must end them, also after an error.
+func (c *Change) openSessions(ctx context.Context, command string) (sessions, error) {
+	all := sessions{}
+	for _, item := range c.items {
+		if all[item.cluster] != nil {
+			continue
+		}
+		owner, err := c.Client.In(item.cluster)
+		if err != nil {
+			return all, err
+		}
+		s, err := owner.NewSession(ctx, client.WithLabel(cli.Label(command)))
+		if err != nil {
+			return all, err
+		}
+		all[item.cluster] = s
+	}
+	return all, nil
+}
+
+// end ignores errors, because the sessions hold no lock.
+func (all sessions) end() {
+	for _, s := range all {
+		_ = cli.EndSessionWithin(s, answerGrace)
+	}
+}

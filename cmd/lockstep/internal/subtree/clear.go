@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/internal/cli"
 )
 
 // Clear clears the values. It leaves those of held locks, and those that were written after the listing. It returns the error
@@ -13,19 +12,19 @@ func (c *Change) Clear(ctx context.Context) error {
 	c.noun = "values"
 	err := c.scan(ctx, func(l client.LockInfo) {
 		if l.Value != nil {
-			c.items = append(c.items, Item{Path: l.Path, Version: l.Value.Version, Outcome: Untouched})
+			c.items = append(c.items, Item{Path: l.Path, Version: l.Value.Version, Outcome: Untouched, cluster: l.Cluster})
 		}
 	})
 	if err != nil || c.DryRun || len(c.items) == 0 {
 		return err
 	}
-	session, err := c.Client.NewSession(ctx, client.WithLabel(cli.Label("set")))
+	sessions, err := c.openSessions(ctx, "set")
+	defer sessions.end()
 	if err != nil {
 		return err
 	}
-	defer endSession(session)
 	return c.apply(ctx, func(ctx context.Context, item *Item) (Outcome, error) {
-		_, err := session.SetValue(ctx, item.Path, nil, client.IfVersion(item.Version))
+		_, err := sessions[item.cluster].SetValue(ctx, item.Path, nil, client.IfVersion(item.Version))
 		return Cleared, err
 	})
 }

@@ -20,21 +20,21 @@ func (c *Change) Release(ctx context.Context, take Take) error {
 	// The listing must be complete first: a release may grant a lock on a later page to a waiter.
 	err := c.scan(ctx, func(l client.LockInfo) {
 		for _, g := range l.Holders {
-			c.items = append(c.items, Item{Path: l.Path, Grant: &g, Outcome: Untouched})
+			c.items = append(c.items, Item{Path: l.Path, Grant: &g, Outcome: Untouched, cluster: l.Cluster})
 		}
 	})
 	if err != nil || c.DryRun || len(c.items) == 0 {
 		return err
 	}
-	session, err := c.Client.NewSession(ctx, client.WithLabel(cli.Label("release"))) // the holders are told this label
+	sessions, err := c.openSessions(ctx, "release") // the holders are told their label
+	defer sessions.end()
 	if err != nil {
 		return err
 	}
-	defer endSession(session)
 	revoke := func(ctx context.Context, item *Item) (Outcome, error) {
-		ended, err := take(ctx, session, item.Path, item.Grant.Token)
+		ended, err := take(ctx, sessions[item.cluster], item.Path, item.Grant.Token)
 		switch {
-		case errors.Is(err, client.ReasonNotHeld): // released or converted; refresh finds out which
+		case errors.Is(err, client.ReasonNotHeld), errors.Is(err, client.ReasonMoved): // released or converted; refresh finds out which
 			return Untouched, nil
 		case ended:
 			return Ended, err

@@ -2,6 +2,7 @@ package top
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"lockstep/client"
@@ -22,17 +23,26 @@ type Sampler struct {
 
 	last     render.Cluster
 	lastTime time.Time
+	// clusters has a Sampler for each cluster of a federation.
+	clusters map[string]*Sampler
 }
 
 // Sample returns the state now, and the rates since the last sample.
 func (s *Sampler) Sample(ctx context.Context) (render.Top, error) {
+	if s.Client.Federated() {
+		return s.sampleAll(ctx)
+	}
+	return s.sampleOne(ctx)
+}
+
+func (s *Sampler) sampleOne(ctx context.Context) (render.Top, error) {
 	t := render.Top{Cluster: render.NewCluster(s.Nodes(ctx, s.Client)), Requests: map[string]float64{}}
 	s.rates(&t, time.Now())
 	options := []client.ReadOption{client.ReadWithoutLeases()} // they would crowd out the sessions
 	if !t.Cluster.Quorum {
 		options = append(options, client.ReadStale(client.AnyAge)) // one node can answer this alone
 	}
-	if err := s.addLocks(ctx, &t, options); err != nil {
+	if err := s.addLocks(ctx, &t, options); err != nil && !errors.Is(err, client.ReasonMoved) {
 		return t, err
 	}
 	if err := s.addSessions(ctx, &t, options); err != nil {

@@ -153,7 +153,8 @@ func (s screen) text() string {
 	if len(top.Principals) > 0 {
 		titles += 3
 	}
-	lines := max(s.rows-titles-len(top.Cluster.Nodes)-len(top.Principals), 2)
+	titles += max(len(top.Clusters)-1, 0)
+	lines := max(s.rows-titles-len(top.Nodes())-len(top.Principals), 2)
 	sessions := min(len(top.Sessions), max(lines/3, lines-len(top.Locks)))
 	top.Sessions = top.Sessions[:sessions]
 	top.Locks = top.Locks[:min(len(top.Locks), lines-sessions)]

@@ -186,7 +186,7 @@ func acquireHandle(
 ) (got acquired, h handle, err error) {
 	connecting, connected := f.connectContext(ctx)
 	defer connected()
-	err = conn.Do(connecting, func(_ context.Context, c *client.Client) error {
+	try := func(c *client.Client, f lockFlags) error {
 		session, err := c.NewSession(connecting, client.WithTTL(f.ttl), client.WithLabel(f.label("acquire")), withOuterSessions(c))
 		if err != nil {
 			return err
@@ -209,7 +209,8 @@ func acquireHandle(
 		}
 		got.Handle, got.TTL = h.String(), h.TTL.String()
 		return session.Leave(ctx)
-	})
+	}
+	err = conn.Do(connecting, func(_ context.Context, c *client.Client) error { return f.atOwner(connecting, c, locks[0].Path, try) })
 	return got, h, err
 }
 

@@ -293,17 +293,25 @@ func runLocked(
 	if done, err := f.once.isDone(connecting, conn, out, c, locks[0].Path); done || err != nil {
 		return err
 	}
-	session, err := c.NewSession(connecting, client.WithTTL(f.ttl),
-		client.WithGrace(f.ttl/graceDivisor), client.WithLabel(f.label(command[0])), withOuterSessions(c))
-	if err != nil {
+	var j *job
+	err = f.atOwner(connecting, c, locks[0].Path, func(owner *client.Client, f lockFlags) error {
+		session, err := owner.NewSession(connecting, client.WithTTL(f.ttl),
+			client.WithGrace(f.ttl/graceDivisor), client.WithLabel(f.label(command[0])), withOuterSessions(owner))
+		if err != nil {
+			return err
+		}
+		j = &job{conn: conn, out: out, flags: f, client: owner, session: session, over: make(chan struct{})}
+		j.revoked, j.revoke = context.WithCancel(context.Background())
+		err = j.take(ctx, locks)
+		if err != nil {
+			j.cleanUp(ctx)
+		}
 		return err
-	}
-	j := &job{conn: conn, out: out, flags: f, client: c, session: session, over: make(chan struct{})}
-	j.revoked, j.revoke = context.WithCancel(context.Background())
-	defer j.cleanUp(ctx)
-	if err := j.take(ctx, locks); err != nil {
+	})
+	if err != nil {
 		return conflictExit(out, err, f)
 	}
+	defer j.cleanUp(ctx)
 	if due, err := j.beginTick(ctx); !due {
 		return err
 	}

@@ -79,7 +79,7 @@ func takeNumbers(
 ) ([]string, error) {
 	for pause := numberBackoff; ; pause = min(2*pause, time.Second) {
 		numbers, err := tryNumbers(context.WithoutCancel(ctx), c, session, l, options)
-		if !isTaken(err) {
+		if !isTaken(err) && !errors.Is(err, client.ReasonMoving) { // the move gives up, because the permit is held
 			return numbers, err
 		}
 		if !cli.Sleep(ctx, pause) {

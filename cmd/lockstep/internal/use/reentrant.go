@@ -25,8 +25,12 @@ func borrow(ctx context.Context, conn *cli.Connector, locks []client.LockRequest
 	borrowed, outers := map[string]socket.HeldLock{}, 0
 	err = conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
 		for _, wanted := range locks {
+			owner, err := c.For(ctx, wanted.Path)
+			if err != nil {
+				return err
+			}
 			for i, outer := range now.Above {
-				if of := outer.Session[:strings.LastIndexByte(outer.Session, ':')+1]; !strings.HasPrefix(sessionName(c, 0), of) {
+				if of := outer.Session[:strings.LastIndexByte(outer.Session, ':')+1]; !strings.HasPrefix(sessionName(owner, 0), of) {
 					continue // a lock of another cluster
 				}
 				held, err := covering(ctx, c, outer.Locks, f.withDefaults(wanted))

@@ -147,7 +147,11 @@ func release(ctx context.Context, out cli.Output, c *client.Client, path string,
 	if err != nil {
 		return nil, err
 	}
-	session, err := c.NewSession(ctx, client.WithLabel(cli.Label("release"))) // the holder is told this label
+	owner, err := c.In(read.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	session, err := owner.NewSession(ctx, client.WithLabel(cli.Label("release"))) // the holder is told this label
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +163,7 @@ func release(ctx context.Context, out cli.Output, c *client.Client, path string,
 		}
 		r := render.Released{Grant: h, Since: read.At(h.SinceTime), Now: lock.Now}
 		r.Ended, err = f.take(ctx, session, path, h.Token)
-		if errors.Is(err, client.ReasonNotHeld) {
+		if errors.Is(err, client.ReasonNotHeld) || errors.Is(err, client.ReasonMoved) { // a held lock never moves
 			err, r.Ended = nil, true // its holder has released it
 		}
 		if err != nil {

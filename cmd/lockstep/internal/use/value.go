@@ -172,7 +172,7 @@ value was not cleared; 77 a right is missing.`,
 func setValue(
 	ctx context.Context, conn *cli.Connector, out cli.Output, path string, data []byte, format render.Format, options []client.ValueOption,
 ) error {
-	return conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
+	set := func(ctx context.Context, c *client.Client) error {
 		session, err := c.NewSession(ctx, client.WithLabel(cli.Label("set")))
 		if err != nil {
 			return err
@@ -194,5 +194,8 @@ func setValue(
 			answer.Value = &client.Value{Data: data, Version: version}
 		}
 		return render.Document(out.Stdout, format, answer)
+	}
+	return conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
+		return cli.AtOwner(ctx, c, path, func(owner *client.Client) error { return set(ctx, owner) })
 	})
 }

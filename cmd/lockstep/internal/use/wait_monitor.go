@@ -1,6 +1,7 @@
 package use
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -315,7 +316,7 @@ func outerSessions(c *client.Client) (sessions []client.SessionID) {
 // handleHint returns what to add to a message about a holder, if the handle in the environment is that holder's.
 func handleHint(c *client.Client, holder *client.GrantInfo) string {
 	if h, err := parseHandle(os.Getenv(handleVariable)); err != nil || holder == nil ||
-		h.Session.Epoch != c.Epoch() || h.Session.Session != holder.Session {
+		cmp.Or(h.Session.Cluster, c.Cluster()) != c.Cluster() || h.Session.Epoch != c.Epoch() || h.Session.Session != holder.Session {
 		return ""
 	}
 	return handleVariable + " names the holder of " + holder.Path +

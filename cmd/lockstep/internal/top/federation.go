@@ -1,0 +1,49 @@
+package top
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/internal/render"
+)
+
+// clusterTimeout bounds how long one cluster of a federation delays the sample of all. It leaves time after the wait for a silent node.
+const clusterTimeout = query.StatusTimeout + 3*time.Second
+
+// sampleAll joins the samples of all clusters of a federation.
+func (s *Sampler) sampleAll(ctx context.Context) (render.Top, error) {
+	clusters, err := s.Client.Clusters(ctx)
+	if err != nil {
+		return render.Top{}, err
+	}
+	earlier := s.clusters
+	s.clusters = map[string]*Sampler{}
+	for _, c := range clusters {
+		s.clusters[c.Cluster()] = earlier[c.Cluster()]
+		if earlier[c.Cluster()] == nil {
+			s.clusters[c.Cluster()] = &Sampler{Client: c, Nodes: s.Nodes, Prefix: s.Prefix}
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
+	defer cancel()
+	parts := make([]render.Top, len(clusters))
+	failed := errors.Join(query.Each(clusters, func(i int, c *client.Client) error {
+		err := query.Connect(ctx, c)
+		if err == nil {
+			parts[i], err = s.clusters[c.Cluster()].sampleOne(ctx)
+		}
+		parts[i].Cluster.Cluster = c.Cluster()
+		if err != nil {
+			parts[i].Cluster.Problem = cli.Message(err)
+		}
+		return err
+	})...)
+	if errors.Is(failed, client.ErrNotPermitted) {
+		return render.Top{}, failed
+	}
+	return render.JoinTops(parts), nil
+}

@@ -1,0 +1,254 @@
+//go:build unix
+
+package e2e
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
+)
+
+// All commands are given the address of a. The namespace /far belongs to b. Each part builds on those before it.
+func TestCommandsInAFederation(t *testing.T) {
+	testenv.Slow(t, "waits for a cluster that is down")
+	f := harness.StartFederation(t, harness.Options{Nodes: 1}, "a", "b")
+	f["a"].Must(t, "routes", "move", "/far", "--to", "b")
+	for _, c := range []struct {
+		name string
+		run  func(t *testing.T, a, b *harness.Cluster)
+	}{
+		{"paths", commandsFindTheOwner},
+		{"nested", nestedLocksAcrossClusters},
+		{"move", waitersFollowAMove},
+		{"listings", listingsCoverAllClusters},
+		{"settings", settingsReachAllClusters},
+		{"outage", silentClusterIsNamed},
+		{"wipe", wipedClusterNeedsCare},
+	} {
+		t.Run(c.name, func(t *testing.T) { c.run(t, f["a"], f["b"]) })
+	}
+}
+
+// exitsWith runs a command line without quotes, checks its exit code, and that its output matches the patterns.
+func exitsWith(t *testing.T, c *harness.Cluster, want int, line string, patterns ...string) {
+	t.Helper()
+	code, out := c.Run(t, strings.Fields(line)...)
+	t.Logf("$ lockstep %s\n%s", line, out)
+	assert.Equal(t, want, code, line)
+	for _, pattern := range patterns {
+		assert.Regexp(t, pattern, out, line)
+	}
+}
+
+func holdUntilStopped(t *testing.T, c *harness.Cluster, path string) *harness.Process {
+	p := c.CLI(t, "lock", path, "--note", "on "+path, "--", "sh", "-c", "echo holding; exec sleep 600")
+	p.Line(t, "holding")
+	return p
+}
+
+func commandsFindTheOwner(t *testing.T, a, _ *harness.Cluster) {
+	handle, lockstep := filepath.Join(t.TempDir(), "handle"), harness.Binary(t, "lockstep")
+	for _, line := range []string{
+		"set /far/value 1", "get /far/value", "explain /far/value", "elect /far/leader -- true", "join /far/group me -- true",
+		"lock /far/pool --permits 1/2 -- true", "lock /far/job --once v1 -- true", "lock /far/job --once v1 -- false",
+		"lock /far/x -- " + lockstep + " set /far/x 1", "acquire /far/x --file " + handle, "renew @" + handle, "release @" + handle,
+		"acquire /far/x", "release /far/x --force --now", "lock /far/x --try -- true", "acl leftovers", "acl usage", "deadlocks",
+	} {
+		exitsWith(t, a, 0, line)
+	}
+	exitsWith(t, a, 64, "lock /far/x /near/x -- true", "cluster")
+	exitsWith(t, a, 0, "members", "only cluster a", "a1")
+	exitsWith(t, a, 0, "members --cluster b", "b1")
+	exitsWith(t, a, 77, "members --cluster z")
+	exitsWith(t, a, 75, "routes spread /far", "cannot be undone")
+	exitsWith(t, a, 0, "routes /far/x", `/far +b +served`)
+	a.Must(t, "set", "/", "", "--recursive", "--yes")
+	exitsWith(t, a, 1, "get /far/value")
+}
+
+func nestedLocksAcrossClusters(t *testing.T, a, _ *harness.Cluster) {
+	inner := " -- " + harness.Binary(t, "lockstep") + " lock "
+	exitsWith(t, a, 64, "lock /near/x"+inner+"/far/x -- true", "no cluster would see a deadlock")
+	exitsWith(t, a, 64, "lock /far/x"+inner+"/near/x -- true", "no cluster would see a deadlock")
+	exitsWith(t, a, 0, "lock /near/x"+inner+"/far/x --wait 1m -- true")
+	exitsWith(t, a, 0, "lock /far/x"+inner+"/far/y -- true")
+	exitsWith(t, a, 0, "lock /far/x"+inner+"/far/x --reentrant -- true")
+	exitsWith(t, a, 64, "lock /far/x"+inner+"/far/x -- true", "would wait for itself")
+}
+
+func waitersFollowAMove(t *testing.T, a, _ *harness.Cluster) {
+	a.Must(t, "set", "/moving/value", "before")
+	follower, watcher := a.CLI(t, "get", "/moving/value", "--follow"), a.CLI(t, "watch", "--listing")
+	follower.Line(t, "before")
+	watcher.Line(t, "")
+	holder := holdUntilStopped(t, a, "/moving/held")
+	exitsWith(t, a, 0, "routes move /moving --to b --dry-run", `on /moving/held`, "421")
+	exitsWith(t, a, 75, "routes move /moving --to b --pause 50ms -o json", `"busy": \{`, `on /moving/held`)
+	startMove := func() *harness.Process {
+		p := a.CLI(t, "routes", "move", "/moving", "--to", "b", "--pause", "1m")
+		p.Line(t, "lockstep: /moving: waiting for 1 lock")
+		return p
+	}
+	mover := startMove()
+	exitsWith(t, a, 0, "routes", "/moving is moving to b")
+	exitsWith(t, a, 75, "lock /moving/free --wait 200ms -- true", "moving")
+	mover.Signal(t, syscall.SIGINT)
+	assert.NotZero(t, mover.Wait(t))
+	assert.NotContains(t, a.Must(t, "routes"), "/moving")
+
+	mover = startMove()
+	writer := a.CLI(t, "set", "/moving/value", "after")
+	waiters := []*harness.Process{
+		a.CLI(t, "lock", "/moving/held", "--", "true"), a.CLI(t, "elect", "/moving/leader", "--", "true"),
+		a.CLI(t, "join", "/moving/group", "me", "--", "true"),
+	}
+	for _, p := range waiters {
+		p.Line(t, "lockstep: waiting for /moving/")
+	}
+	exitsWith(t, a, 0, "release /moving/held --force")
+	assert.Equal(t, 76, holder.Wait(t))
+	for _, p := range append(waiters, mover, writer) {
+		assert.Zero(t, p.Wait(t), p.Output())
+	}
+	follower.Line(t, "after")
+	harness.Eventually(t, "the new value in the watch", func() bool { return contains(watcher.Output(), `"after"`) })
+	t.Log(watcher.Output())
+	harness.Eventually(t, "the history of both clusters", func() bool {
+		return regexp.MustCompile(`(?s) b +granted.* a +granted`).MatchString(a.Must(t, "history", "/moving/held"))
+	})
+}
+
+func listingsCoverAllClusters(t *testing.T, a, _ *harness.Cluster) {
+	holdUntilStopped(t, a, "/near/held")
+	holdUntilStopped(t, a, "/far/held")
+	waiter := a.CLI(t, "lock", "/far/held", "--note", "next", "--", "true")
+	waiter.Line(t, "lockstep: waiting")
+	exitsWith(t, a, 0, "locks", `/near/held .*on /near/held`, `/far/held .*on /far/held`)
+	exitsWith(t, a, 0, "top", `/near/held +a .*on /near/held`, `/far/held +b .*on /far/held`)
+	exitsWith(t, a, 0, "top /far", `/far/held +b`)
+	exitsWith(t, a, 0, "sessions", `(?s)Cluster a.*on /near/held.*Cluster b.*on /far/held`)
+	exitsWith(t, a, 0, "sessions /far --stale 1m", `on /far/held`)
+	exitsWith(t, a, 0, "waiters", `/far/held .*next`)
+	exitsWith(t, a, 0, "waiters --tree -o yaml", `path: /far/held`)
+	exitsWith(t, a, 0, "status", "a1 leads", "b1 leads", "each range has an owner")
+	type lock struct{ Path, Cluster string }
+	var listed struct {
+		Locks []lock
+		Total int
+	}
+	require.NoError(t, json.Unmarshal([]byte(a.Must(t, "locks", "--search", "held", "-o", "json")), &listed))
+	assert.Equal(t, []lock{{"/near/held", "a"}, {"/far/held", "b"}}, listed.Locks)
+	assert.Equal(t, 2, listed.Total)
+
+	exitsWith(t, a, 75, "policy /far --hierarchy off")
+	assert.NotContains(t, a.Must(t, "routes"), "different", "the owner has refused first")
+	exitsWith(t, a, 0, "release / --force --recursive --yes", "2 ended")
+	assert.Zero(t, waiter.Wait(t))
+}
+
+// acceptsPassword reports whether a cluster lets a caller of the HTTP API in.
+func acceptsPassword(t *testing.T, c *harness.Cluster, password string) bool {
+	authority, err := os.ReadFile(filepath.Join(c.Layout().ClientDir(), "ca.pem"))
+	require.NoError(t, err)
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(authority)
+	url := "https://" + c.Nodes[0].Address + "/lockstep.v1.LeaseService/Acquire"
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, strings.NewReader("{}"))
+	require.NoError(t, err)
+	request.Header.Set("Authorization", "Bearer "+password)
+	response, err := (&http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true}).RoundTrip(request)
+	require.NoError(t, err)
+	defer response.Body.Close()
+	return response.StatusCode != http.StatusUnauthorized
+}
+
+func settingsReachAllClusters(t *testing.T, a, b *harness.Cluster) {
+	for _, line := range []string{
+		"acl allow operator / admin", "acl allow ann /far", "acl quota ann --locks 7", "acl revoke thief", "policy /far --queue priority",
+	} {
+		exitsWith(t, a, 0, line)
+	}
+	exitsWith(t, a, 0, "acl revoke node/b1", "b1 uses the certificate")
+	exitsWith(t, a, 64, "acl remove nobody", "no such rule")
+	exitsWith(t, b, 0, "acl", "ann", "thief")
+	file := filepath.Join(t.TempDir(), "rights.yaml")
+	require.NoError(t, os.WriteFile(file, []byte(a.Must(t, "acl", "-o", "yaml")), 0o600))
+	a.Must(t, "acl", "allow", "bob", "/far")
+	exitsWith(t, a, 75, "acl load "+file, "it has version")
+	exitsWith(t, b, 0, "acl", "bob")
+	password := a.Must(t, "passwords", "issue", "ann")
+	assert.True(t, acceptsPassword(t, b, password))
+	a.Must(t, "passwords", "limit", password, "--expires", "1d")
+	assert.NotContains(t, a.Must(t, "routes"), "different")
+	a.Must(t, "passwords", "revoke", password)
+	assert.False(t, acceptsPassword(t, b, password))
+}
+
+func silentClusterIsNamed(t *testing.T, a, b *harness.Cluster) {
+	a.Must(t, "set", "/near/value", "1")
+	watcher := a.CLI(t, "watch", "--listing")
+	watcher.Line(t, "")
+	b.Nodes[0].Kill(t)
+	exitsWith(t, a, 0, "lock /near/x -- true")
+	exitsWith(t, a, 0, "locks /near")
+	exitsWith(t, a, 69, "locks --timeout 1s", "/near/value", "quorum: cluster b: no")
+	for _, command := range []string{"status", "routes", "sessions -o json", "waiters", "history /near/x", "top", "lock /far/x -- true"} {
+		exitsWith(t, a, 69, "--timeout 1s "+command, `(?i)cluster b|b: MISSING`)
+	}
+	watcher.Line(t, "lockstep: cluster b has no leader")
+	exitsWith(t, a, 69, "acl revoke burglar --timeout 1s", "made in a, but NOT IN b")
+	b.Nodes[0].Start(t)
+	b.WaitLeader(t)
+	exitsWith(t, a, 0, "status", "different revoked certificates")
+	exitsWith(t, a, 75, "routes move /near --to b", "sync --from a")
+	exitsWith(t, a, 75, "routes sync --from b", "burglar.* would be accepted again")
+	exitsWith(t, a, 0, "routes sync --from a", "copied from a to b")
+}
+
+func wipedClusterNeedsCare(t *testing.T, a, b *harness.Cluster) {
+	b.Nodes[0].Kill(t)
+	b.Wipe(t, b.Nodes[0])
+	b.Nodes[0].Start(t)
+	exitsWith(t, b, 0, "status --wait 1m", "SERVES NO PATH")
+	exitsWith(t, b, 75, "routes init "+harness.FederationName, "--first")
+	exitsWith(t, a, 69, "status", "No cluster serves /far")
+	exitsWith(t, a, 69, "lock /far/x --timeout 1s -- true", "lockstep routes")
+	exitsWith(t, a, 75, "routes sync", "old holders")
+	exitsWith(t, a, 0, "routes add "+b.Nodes[0].Address, "copied from a to b: rights")
+	exitsWith(t, a, 0, "lock /far/x -- true")
+}
+
+// A development cluster gets a second one, and both come back at the next start.
+func TestDevelopmentFederation(t *testing.T) {
+	c := &harness.Cluster{Data: t.TempDir()}
+	harness.Prepare(t, c.Data, 1)
+	start := func(flags ...string) *harness.Process {
+		args := append([]string{"dev", "--data", c.Data, "--http-port", "0"}, flags...)
+		return harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: args})
+	}
+	during := func(dev *harness.Process, line, want string) {
+		dev.Line(t, "Ctrl-C stops")
+		exitsWith(t, c, 0, line, want)
+		dev.Signal(t, syscall.SIGINT)
+		require.Zero(t, dev.Wait(t), dev.Output())
+	}
+	during(start(), "set /demo kept", "1")
+	during(start("--clusters", "2"), "routes move /demo --to b", "1 value")
+	during(start(), "get /demo", "kept")
+	fewer := start("--clusters", "1")
+	assert.NotZero(t, fewer.Wait(t))
+	assert.Contains(t, fewer.Output(), "has 2 clusters")
+}
