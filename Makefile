@@ -408,6 +408,10 @@ bench: build ## acquire-release pairs a second of a cluster with syncs on, as a 
 bench-http: build ## what a pair costs the nodes by JSON, beside the native protocol (Linux; part of make bench)
 	LOCKSTEP_E2E_BIN=$(abspath $(BIN)) $(GO) test -run '^$$' -bench HTTPCost -benchtime $(COUNT)x ./e2e
 
+.PHONY: bench-federation
+bench-federation: build ## what 2 and 4 clusters gain, and how long a move pauses (Linux; root for the capped nodes)
+	LOCKSTEP_E2E_BIN=$(abspath $(BIN)) $(GO) test -run '^$$' -bench Federation -benchtime 1x -count $(COUNT) -timeout 60m ./e2e
+
 # A module of its own: nothing of etcd or Redis gets into the product's.
 .PHONY: bench-peers
 bench-peers: release ## measure in turns with etcd and one Redis, for 10 minutes (needs redis-server; PEERS_ARGS=--help)

@@ -1,0 +1,186 @@
+//go:build linux
+
+package e2e
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/e2e/harness"
+	"lockstep/internal/render"
+)
+
+var nodePercent = flag.Int("node-percent", 5, "share of a core for each capped node of BenchmarkFederation, from 2")
+
+// capPeriod is short enough that a throttled node misses no Raft timeout. The kernel allows no quota below a millisecond.
+const capPeriod = 50 * time.Millisecond
+
+// BenchmarkFederation measures what further clusters gain. On one machine they gain only if each node is capped, and all nodes and the
+// callers together leave cores idle. With -short, it only shows that it runs.
+func BenchmarkFederation(b *testing.B) {
+	nodes, length, locks := 3, 15*time.Second, 50_000
+	if testing.Short() {
+		nodes, length, locks = 1, time.Second, 2000
+	}
+	for _, kind := range []string{"capped", "uncapped"} {
+		for _, n := range []int{1, 2, 4} {
+			b.Run(fmt.Sprintf("%s/clusters=%d", kind, n), func(b *testing.B) {
+				clusters := spreadOver(b, n, nodes)
+				if kind == "capped" {
+					capNodes(b, clusters)
+				}
+				measurePairs(b, clusters, length)
+			})
+		}
+	}
+	for _, n := range []int{2, 4} {
+		b.Run(fmt.Sprint("memory/clusters=", n), func(b *testing.B) { measureShareOfMemory(b, spreadOver(b, n, 1), locks) })
+	}
+	b.Run("pause/clusters=2", func(b *testing.B) { measurePause(b, spreadOver(b, 2, nodes)[0]) })
+}
+
+// spreadOver starts n clusters with equal shares of /orders.
+func spreadOver(b *testing.B, n, nodes int) (clusters []*harness.Cluster) {
+	names := strings.Split("abcd"[:n], "")
+	f := harness.StartFederation(b, harness.Options{Nodes: nodes}, names...)
+	f["a"].Must(b, "routes", "spread", "/orders", "--yes")
+	f["a"].Must(b, "routes", "balance")
+	for _, name := range names {
+		clusters = append(clusters, f[name])
+	}
+	return clusters
+}
+
+// capNodes puts each node into a cgroup of its own, of version 1 or 2.
+func capNodes(b *testing.B, clusters []*harness.Cluster) {
+	period := capPeriod.Microseconds()
+	quota := period * int64(*nodePercent) / 100
+	root, limits := "/sys/fs/cgroup", [][2]string{{"cpu.max", fmt.Sprint(quota, period)}}
+	if _, err := os.Stat(root + "/cpu/cpu.cfs_quota_us"); err == nil {
+		root, limits = root+"/cpu", [][2]string{{"cpu.cfs_period_us", fmt.Sprint(period)}, {"cpu.cfs_quota_us", fmt.Sprint(quota)}}
+	}
+	for _, c := range clusters {
+		for _, n := range c.Nodes {
+			group, err := os.MkdirTemp(root, "lockstep-bench-")
+			if err != nil {
+				b.Skip("needs root")
+			}
+			b.Cleanup(func() {
+				n.Kill(b)
+				require.NoError(b, os.Remove(group))
+			})
+			for _, file := range append(limits, [2]string{"cgroup.procs", strconv.Itoa(n.Process.Pid())}) {
+				require.NoError(b, os.WriteFile(filepath.Join(group, file[0]), []byte(file[1]), 0o600))
+			}
+		}
+	}
+}
+
+// measurePairs gives each cluster the same number of callers on average, so that their batches are equally large.
+func measurePairs(b *testing.B, clusters []*harness.Cluster, length time.Duration) {
+	const callersEach = 128
+	c, callers := clusters[0].Client(b), callersEach*len(clusters)
+	var next, pairs atomic.Int64
+	run := func(length time.Duration) {
+		end := time.Now().Add(length)
+		sideBySide(b, callers, callers, func() error {
+			for time.Now().Before(end) {
+				g, err := c.Acquire(b.Context(), fmt.Sprint("/orders/", next.Add(1)))
+				if err == nil {
+					err = g.Release(b.Context())
+				}
+				if err != nil {
+					return err
+				}
+				pairs.Add(1)
+			}
+			return nil
+		})
+	}
+	run(length / 5) // warms up
+	pairs.Store(0)
+	requests := growthOf(b, clusters, "/metrics", "lockstep_client_requests_total", func() {
+		began := time.Now()
+		run(length)
+		b.ReportMetric(float64(pairs.Load())/time.Since(began).Seconds(), "pairs/s")
+	})
+	total, deviation := sumAndDeviation(requests)
+	b.ReportMetric(deviation, "commands-off-share-%")
+	b.ReportMetric(total/float64(pairs.Load()), "requests/pair") // 2 without redirects
+}
+
+func measureShareOfMemory(b *testing.B, clusters []*harness.Cluster, locks int) {
+	c := clusters[0].Client(b)
+	var next atomic.Int64
+	total, deviation := sumAndDeviation(growthOf(b, clusters, "/debug/pprof/heap?gc=1&debug=1", "# HeapAlloc =", func() {
+		sideBySide(b, locks, 256, func() error {
+			_, err := c.AcquireLease(b.Context(), client.LeaseRequest{Path: fmt.Sprint("/orders/", next.Add(1)), TTL: time.Hour})
+			return err
+		})
+	}))
+	b.ReportMetric(deviation, "memory-off-share-%")
+	b.ReportMetric(total/float64(locks), "B/lease")
+}
+
+// growthOf returns for each cluster by how much a number on an admin page of its nodes grows during work.
+func growthOf(b *testing.B, clusters []*harness.Cluster, page, label string, work func()) []float64 {
+	growth, line := make([]float64, len(clusters)), regexp.MustCompile(`(?m)^`+label+` (\S+)$`)
+	add := func(sign float64) {
+		for i, c := range clusters {
+			for _, n := range c.Nodes {
+				value, err := strconv.ParseFloat(string(line.FindSubmatch(adminPage(b, n, page))[1]), 64)
+				require.NoError(b, err)
+				growth[i] += sign * value
+			}
+		}
+	}
+	add(-1)
+	work()
+	add(+1)
+	return growth
+}
+
+// sumAndDeviation also returns the largest deviation from an equal share, in percent.
+func sumAndDeviation(shares []float64) (sum, deviation float64) {
+	for _, share := range shares {
+		sum += share
+	}
+	for _, share := range shares {
+		deviation = max(deviation, 100*math.Abs(share*float64(len(shares))/sum-1))
+	}
+	return sum, deviation
+}
+
+// measurePause moves an idle namespace with 1,000 values back and forth.
+func measurePause(b *testing.B, first *harness.Cluster) {
+	c := first.Client(b)
+	var next atomic.Int64
+	sideBySide(b, 1000, 64, func() error {
+		_, err := c.SetValue(b.Context(), fmt.Sprint("/idle/", next.Add(1)), make([]byte, 100))
+		return err
+	})
+	var pauses []time.Duration
+	for _, to := range slices.Repeat([]string{"b", "a"}, 5) {
+		var moves render.Moves
+		out := first.Must(b, "routes", "move", "/idle", "--to", to, "-o", "json")
+		require.NoError(b, json.NewDecoder(strings.NewReader(out[strings.IndexByte(out, '{'):])).Decode(&moves))
+		pauses = append(pauses, moves.Steps[0].Paused)
+	}
+	slices.Sort(pauses)
+	b.ReportMetric(pauses[len(pauses)/2].Seconds()*1000, "median-pause-ms")
+	b.ReportMetric(slices.Max(pauses).Seconds()*1000, "longest-pause-ms")
+}
