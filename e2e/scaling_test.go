@@ -1,0 +1,48 @@
+//go:build unix
+
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
+)
+
+// TestScalingPage runs all commands of docs/scaling.md in one shell.
+func TestScalingPage(t *testing.T) {
+	testenv.Slow(t, "follows a whole page of the documentation")
+	page, err := os.ReadFile("../docs/scaling.md")
+	require.NoError(t, err)
+	script := "trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n"
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+		script += block[1]
+	}
+	shell := harness.Start(t, harness.Command{
+		Path: testenv.Program(t, "bash"), Args: []string{"-exc", strings.ReplaceAll(script, tourPorts, freePorts(t))}, Dir: t.TempDir(),
+		Env: []string{"PATH=" + filepath.Dir(harness.Binary(t, "lockstep")) + string(os.PathListSeparator) + os.Getenv("PATH")},
+	})
+	code := shell.Wait(t)
+	said := shell.Output()
+	t.Log(said)
+	require.Zero(t, code)
+	var tokens []uint64
+	for _, found := range regexp.MustCompile(`(?m)^token (\d+)$`).FindAllStringSubmatch(said, -1) {
+		token, err := strconv.ParseUint(found[1], 10, 64)
+		require.NoError(t, err)
+		tokens = append(tokens, token)
+	}
+	require.Len(t, tokens, 3)
+	require.IsIncreasing(t, tokens)
+	require.Equal(t, 2, strings.Count(said, "\npaid\n"))
+	for _, text := range []string{"copied from a to b: rights", "has 3 clusters, and each", "SERVES NO PATH until you confirm"} {
+		require.Contains(t, said, text)
+	}
+}
