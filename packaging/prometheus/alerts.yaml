@@ -1,11 +1,12 @@
 # Alert rules for Prometheus. They expect the job name lockstep, as in prometheus.yaml. docs/repair.md
 # says what to do about each alert. Check the rules with: promtool test rules alerts_test.yaml
+# Each further cluster needs a job of its own, named lockstep-NAME.
 # Each node also evaluates the rules with the annotation "report", as they are shipped, and saves a bug report when one begins to fire.
 groups:
   - name: lockstep
     rules:
       - alert: LockstepNodeDown
-        expr: up{job="lockstep"} == 0
+        expr: up{job=~"lockstep(-.+)?"} == 0
         for: 1m
         labels:
           severity: critical
@@ -16,7 +17,7 @@ groups:
       - alert: LockstepNoLeader
         expr: |
           max by (job) (lockstep_leader) == 0 unless max by (job) (lockstep_ready) == 1
-          or max by (job) (up{job="lockstep"}) == 0
+          or max by (job) (up{job=~"lockstep(-.+)?"}) == 0
         for: 30s
         labels:
           severity: critical
@@ -271,7 +272,7 @@ groups:
           runbook: docs/repair.md#alerts
           report: lockstep report
       - alert: LockstepFewFileDescriptors
-        expr: process_open_fds{job="lockstep"} / process_max_fds{job="lockstep"} > 0.8
+        expr: process_open_fds{job=~"lockstep(-.+)?"} / process_max_fds{job=~"lockstep(-.+)?"} > 0.8
         for: 5m
         labels:
           severity: warning
@@ -288,3 +289,22 @@ groups:
           description: 'The node kept running. Its log has the details: please report them.'
           runbook: docs/repair.md#alerts
           report: lockstep report
+      # These two concern only a federation: see docs/scaling.md.
+      - alert: LockstepRangeWithoutOwner
+        expr: max by (federation, owner) (lockstep_routes_given_number) > max by (federation, owner) (lockstep_routes_known_number)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Cluster {{ $labels.owner }} of {{ $labels.federation }} does not know of a range that it was given'
+          description: 'A move was interrupted, and nobody serves the range. Run lockstep routes sync.'
+          runbook: docs/repair.md#alerts
+      - alert: LockstepClusterUnconfirmed
+        expr: max by (job, federation) (lockstep_routes_confirmed) == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.job }} serves no path of {{ $labels.federation }}'
+          description: 'The cluster is new, wiped or restored, and waits for an operator. lockstep routes says what to do.'
+          runbook: docs/repair.md#alerts

@@ -554,3 +554,47 @@ tests:
         exp_samples:
           - labels: '{alertname="LockstepPasswordExpires"}'
             value: 1
+  - name: one move succeeds between two scrapes, and the mover of the next one dies
+    interval: 1m
+    input_series:
+      - series: 'lockstep_leader{job="lockstep",instance="a1"}'
+        values: 1x20
+      - series: 'lockstep_leader{job="lockstep-b",instance="b1"}'
+        values: 1x20
+      - series: 'lockstep_routes_given_number{job="lockstep",instance="a1",federation="shop",owner="b"}'
+        values: 0x4 3772158983536640 3772158983536641x4 3772158983536643x9
+      - series: 'lockstep_routes_known_number{job="lockstep-b",instance="b1",federation="shop",owner="b"}'
+        values: 0x5 3772158983536641x14
+      - series: 'lockstep_routes_known_number{job="lockstep-b",instance="b2",federation="shop",owner="b"}'
+        values: 0x20
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="LockstepRangeWithoutOwner"}'
+            value: 1
+  - name: one cluster of a federation is restored, and a node of it stays down
+    interval: 1m
+    input_series:
+      - series: 'lockstep_routes_confirmed{job="lockstep",instance="a1",federation="shop"}'
+        values: 1x20
+      - series: 'lockstep_routes_confirmed{job="lockstep-b",instance="b1",federation="shop"}'
+        values: 1x9 0x10
+      - series: 'up{job="lockstep-b",instance="b1"}'
+        values: 1x20
+      - series: 'up{job="lockstep-b",instance="b2"}'
+        values: 1x9 0x10
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="LockstepClusterUnconfirmed"}'
+            value: 1
+          - labels: '{alertname="LockstepNodeDown"}'
+            value: 1

@@ -102,6 +102,7 @@ func (r *reading) report(metric declare) {
 	r.reportBlocked(metric)
 	r.reportCredentials(metric)
 	r.reportBackups(metric)
+	r.reportRoutes(metric)
 }
 
 func (r *reading) reportBlocked(metric declare) {

@@ -1,0 +1,39 @@
+package metrics
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client/clienttest"
+	"lockstep/client/federation"
+	"lockstep/engine/routes"
+	"lockstep/nodes/nodestest"
+)
+
+func TestMetricsShowARangeWithoutAnOwner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := clienttest.StartFederation(t, nodestest.Config{Nodes: 1}, "a", "b", "c")
+		of := func(c *clienttest.Cluster) map[string]float64 { return scrape(t, New(), c.Node(c.Leader())) }
+		// alerting evaluates LockstepRangeWithoutOwner.
+		alerting := func(owner string) (fires bool) {
+			labels := `{federation="test",owner="` + owner + `"}`
+			known := of(f.Clusters[owner])["lockstep_routes_known_number"+labels]
+			for _, c := range f.Clusters {
+				fires = fires || of(c)["lockstep_routes_given_number"+labels] > known
+			}
+			return fires
+		}
+		opts := federation.MoveOptions{Progress: func(s federation.Step) {
+			require.Equal(t, s.Phase == federation.PhaseGiven, alerting(s.To), "%+v", s)
+			require.False(t, alerting(s.From), "an outdated table of a third cluster does no harm")
+		}}
+		for _, to := range []string{"c", "b", "a"} {
+			require.NoError(t, f.Operator.Move(t.Context(), routes.Range{Prefix: "/orders"}, to, opts))
+		}
+		const confirmed = `lockstep_routes_confirmed{federation="test"}`
+		require.Subset(t, of(f.Clusters["b"]), map[string]float64{confirmed: 1})
+		require.Subset(t, of(f.StartCluster(t, "d")), map[string]float64{confirmed: 0})
+	})
+}
