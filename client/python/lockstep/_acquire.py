@@ -17,6 +17,7 @@ from ._host import current_task
 from ._http import Json
 from ._loop import Signal
 from ._owners import Claims, Owner, overlap
+from ._router import MOVES
 from ._session import Session
 from ._terms import Terms
 
@@ -52,7 +53,7 @@ class SessionClaim(Claim):
 
     def wait_deadline(self) -> float:
         deadline, owner = super().wait_deadline(), self.owner
-        if owner and not self.holding.queued:  # it may be behind thousands of other requests of this process
+        if owner and not self.holding.queued and not self.target.refusal:  # it may be behind thousands of other requests of this process
             return max(deadline, min(owner.session.answered_at + 1, deadline + self.core.timeout))
         return deadline
 
@@ -90,8 +91,10 @@ class SessionClaim(Claim):
         related = {claim for scope in self.scopes for claim in scope.overlapping(self.terms.paths) if not claim.problem()}
         if self._reenter(related):
             return True
+        if not await self._choose_cluster(related):
+            return False
         if self._attempt_began == self.began:
-            self.core.refuse_in_outage(self.terms.wait)
+            self.core.refuse_in_outage(self.target.link, self.terms.wait)
         self._refuse_to_block_the_holder(related)
         owner = self._choose_owner(related)
         if not self._is_free(owner):
@@ -106,18 +109,54 @@ class SessionClaim(Claim):
         session.holdings.add(holding)
         owner.asking = self
         session.waiting += 1
-        self.core.loop.spawn(session.acquire(holding, self._request(), self._wanted))
+        self.core.loop.spawn(session.acquire(holding, self._request(), lambda: self._wanted() and not holding.settled))
         apart = not related and len(owner.claims.all) == 1 and any(scope.all for scope in self.scopes)
         while self._wanted() and not holding.settled and not holding.error:
             if apart and self._may_rejoin():
                 return False
+            if not related and not holding.queued and len(owner.claims.all) == 1 and self.target.is_outdated():
+                self._abandon(owner)
+                return False
             await self._wait(_REJOIN_AFTER / 3 if apart else math.inf)
+        if holding.error and holding.error.reason in MOVES:
+            await self._follow_move(holding.error, related)
+            return False
         if holding.error:
             raise type(holding.error)(str(holding.error), holding.error.reason)
         if not self._wanted() or len(holding.fences) < len(holding.paths):
             return False
         self._finish_asking(owner)
         return await self._confirm(owner)
+
+    async def _choose_cluster(self, related: set[SessionClaim]) -> bool:
+        """Sets the target, or returns False after it has got other routes."""
+        target = self.target
+        target.link = next(iter(related)).target.link if related else target.choose()  # a held lock never moves
+        if not self.core.router.table or self.terms.wait < math.inf:
+            return True
+        enclosing = (claim for scope in self.scopes for claim in (*scope.all, *scope.leases))
+        outer = next((claim for claim in enclosing if claim.target.link is not target.link and not claim.problem()), None)
+        if not outer:
+            return True
+        await self.core.router.fetch(outer.target.link)
+        if not related and target.is_outdated():
+            return False
+        where = f"this call runs under {outer.terms.paths[0]} of cluster {outer.target.link.cluster}"
+        raise Refused(f"{where}, and no cluster would see a deadlock with cluster {target.link.cluster}: limit it with `wait`", "apart")
+
+    async def _follow_move(self, refusal: Error, related: set[SessionClaim]) -> None:
+        if refusal.reason == "moved" and related and len(self.terms.paths) > 1:
+            raise Refused("the locks belong to different clusters: request them one by one", "apart")
+        self._attempt_began = now()
+        await self.give_back()
+        await self.target.redirect(refusal)
+
+    def _abandon(self, owner: Owner) -> None:
+        """Withdraws the request in the background, because its cluster may never answer. Nobody else uses the owner."""
+        self.holding.users = 0
+        self.core.loop.spawn(owner.session.free(self.holding))
+        self.holding = Holding(self.terms.paths, 0, lambda: 0.0)
+        self._leave(owner)
 
     def _check_enclosing(self) -> None:
         paths = self.terms.paths
@@ -132,6 +171,7 @@ class SessionClaim(Claim):
 
     def _join(self, owner: Owner, holding: Holding) -> None:
         self.owner, self.holding = owner, holding
+        self.target.link = owner.session.link
         owner.claims.add(self)
         limit = min(owner.session.ttl, self.terms.hold or math.inf)
         self.margin = limit / 6 if self.terms.margin is None else self.terms.margin
@@ -188,18 +228,19 @@ class SessionClaim(Claim):
         if same:
             taken = sum({claim.holding: claim.terms.mode.get("permits", math.inf) for claim in same}.values())
             if len(same) == len(related) and taken + terms.mode.get("permits", 0) <= terms.mode.get("of", 0):
-                return Owner(self.core.session(terms.ttl))  # an owner has one grant of a lock
+                return Owner(self.core.session(self.target.link, terms.ttl))  # an owner has one grant of a lock
             if terms.reentrant or same[0].terms.mode["mode"] == "MODE_SHARED":
                 raise self._waits_for_itself(same[0], "that grant does not cover this request, so release it first")
             raise self._waits_for_itself(same[0], "pass detached=True if that grant is for another thread or task, else reentrant=True")
         owners = {claim.owner for claim in related if claim.owner}
         if len(owners) > 1:
             raise self._waits_for_itself(next(iter(related)), "take the upper lock first")
-        return owners.pop() if owners else self._unused_outer_owner() or Owner(self.core.session(terms.ttl))
+        return owners.pop() if owners else self._unused_outer_owner() or Owner(self.core.session(self.target.link, terms.ttl))
 
     def _unused_outer_owner(self) -> Owner | None:
         """Sharing the owner of an unrelated lock only lets the service find deadlocks. So it is not worth a wait."""
-        inner = next((claim for scope in self.scopes for claim in reversed(scope.all) if not claim.problem()), None)
+        enclosing = (claim for scope in self.scopes for claim in reversed(scope.all))
+        inner = next((claim for claim in enclosing if claim.target.link is self.target.link and not claim.problem()), None)
         owner = inner.owner if inner else None
         if not owner or owner.session.ttl != (self.terms.ttl or self.core.ttl):
             return None
@@ -255,7 +296,8 @@ class SessionClaim(Claim):
         await self.holding.changed.wait(min(seconds, self._report_at - now()))
 
     async def _report(self) -> None:
-        holders = await self._name_holders(2)
+        moving = self.target.refusal and not self.holding.queued
+        holders = f"; {self.target.unavailable()}" if moving else await self._name_holders(2)
         self.core.warn(self.host, f"still waiting for {', '.join(self.terms.paths)} after {now() - self.began:.0f} s{holders}")
 
     async def _name_holders(self, seconds: float) -> str:
@@ -264,7 +306,7 @@ class SessionClaim(Claim):
 
         async def ask() -> None:
             with suppress(Error):
-                found[0] = await _reads.name_holders(self.core.link, self.terms.paths, lambda: now() < end)
+                found[0] = await _reads.name_holders(self.target.link, self.terms.paths, lambda: now() < end)
             done.notify()
 
         self.core.loop.spawn(ask())
@@ -314,7 +356,10 @@ class SessionClaim(Claim):
             return True
         holding.users -= 1
         intact = holding.users > 0 or await owner.session.free(holding)
+        self._leave(owner)
+        return intact
+
+    def _leave(self, owner: Owner) -> None:
         self.owner = None
         owner.claims.discard(self)
         self._finish_asking(owner)
-        return intact

@@ -24,6 +24,11 @@ class Breaker:
         """Any thread may read it."""
         return (self._unserved or 0) >= _OPEN_AFTER
 
+    @property
+    def is_suspicious(self) -> bool:
+        """A request has failed or is late, and none was served since."""
+        return self._unserved is not None
+
     def served(self) -> None:
         self._unserved = None
 

@@ -6,8 +6,9 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Generic, TypeVar
 
 from ._clock import now
-from ._errors import Error, Unavailable
+from ._errors import Error
 from ._host import Latch
+from ._router import Target
 
 if TYPE_CHECKING:
     from ._core import Core
@@ -19,8 +20,8 @@ _PAUSE = 1.0
 
 
 class Call(Generic[T]):
-    def __init__(self, core: Core) -> None:
-        self.core = core
+    def __init__(self, core: Core, target: Target) -> None:
+        self.core, self.target = core, target
         self.began = now()
         self.done = Latch()
         self.error: Error | None = None
@@ -51,7 +52,7 @@ class Call(Generic[T]):
         return self.began + self.core.timeout
 
     def overdue(self) -> Error:
-        return Unavailable(self.core.link.describe())
+        return self.target.unavailable()
 
     def give_up(self) -> None:
         self.given_up = True

@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING
 
 from ._call import Call
 from ._clock import Span, now
-from ._errors import Error, LockLost
+from ._errors import Error, LockLost, NotAcquired
 from ._holding import Holding
 from ._host import Latch, current_host, logger
 from ._reads import set_value
+from ._router import Target
 from ._session import Session
 from ._terms import Terms
 
@@ -29,10 +30,11 @@ class Claim(Call[None]):
     """Subclasses obtain the locks and give them back, in the background thread. Any thread may use the other methods."""
 
     def __init__(self, core: Core, terms: Terms) -> None:
-        super().__init__(core)
-        self.terms, self.result = terms, None
+        super().__init__(core, Target(core.router, min(terms.paths)))  # the service routes by the first path in its order
+        self.terms: Terms = terms
+        self.result = None
         self.host = current_host()
-        self.holding = Holding(terms.paths, 0, lambda: 0.0)
+        self.holding: Holding = Holding(terms.paths, 0, lambda: 0.0)
         self.margin = 0.0
         self.granted = self.giving_back = False
         self.lost, self.ended = Latch(), Latch()
@@ -50,7 +52,7 @@ class Claim(Call[None]):
         """Moves the end of the hold, if there is one."""
 
     def session(self) -> Session:
-        return self.core.session(None)
+        return self.core.session(self.target.link, None)
 
     async def set_value(self, data: bytes, wanted: Callable[[], bool], *, until_released: bool) -> int:
         path = self.terms.paths[0]
@@ -67,6 +69,12 @@ class Claim(Call[None]):
 
     def wait_deadline(self) -> float:
         return self.began + max(self.terms.wait + _BEYOND_WAIT, _MIN_PATIENCE)
+
+    def overdue(self) -> Error:
+        error = super().overdue()
+        if error.reason == "moving" and self.terms.wait:  # a move counts as waiting
+            return NotAcquired(f"{self.terms.paths[0]}: {error}", error.reason)
+        return error
 
     def give_up(self) -> None:
         """Begins to release the locks, or to withdraw the request."""
@@ -142,6 +150,7 @@ class Claim(Call[None]):
             self.given_up = True
         if not self.given_up:
             self.granted = True
+            self.target.refusal = None
             self.done.set()
             await self._keep()
         self.giving_back = True

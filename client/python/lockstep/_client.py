@@ -22,6 +22,7 @@ from ._lock import Lock
 from ._owners import Claims, current_actor
 from ._rate import RateLimiter
 from ._reads import Leader, LockState, Value
+from ._router import Target
 from ._subscription import Event
 from ._terms import DAY, Seconds, Terms, check_callback, check_flags, check_link, check_mode, check_paths, check_value, check_wait, seconds
 from ._trace import AcquireSpan
@@ -308,13 +309,19 @@ class Client:
 
     def _read(self, read: Callable[[Any, str, Callable[[], bool]], Awaitable[T]], path: str) -> Call[T]:
         core, (path,) = self._running(), check_paths(path)
-        return Call[T](core).start(lambda wanted: read(core.link, path, wanted))
+        target = Target(core.router, path)
+        return Call[T](core, target).start(lambda wanted: target.call(lambda link, here: read(link, path, here), wanted))
 
     def _set_value(self, path: str, value: str | bytes, if_version: int | None) -> Call[int]:
         if if_version is not None and type(if_version) is not int:
             raise TypeError("if_version must be the version of a value, which is an int")
         core, (path,), data = self._running(), check_paths(path), check_value(value)
-        return Call[int](core).start(lambda wanted: _reads.set_value(core.session(None), path, data, {"ifVersion": if_version}, wanted))
+        target, condition = Target(core.router, path), {"ifVersion": if_version}
+
+        def write(wanted: Callable[[], bool]) -> Awaitable[int]:
+            return target.call(lambda link, here: _reads.set_value(core.session(link, None), path, data, condition, wanted, here), wanted)
+
+        return Call[int](core, target).start(write)
 
     @staticmethod
     def _lease_terms(paths: tuple[str, ...], ttl: Seconds, wait: Seconds | None, link: str) -> Terms:

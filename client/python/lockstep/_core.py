@@ -9,6 +9,7 @@ import os
 import sys
 import threading
 import traceback
+from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
@@ -20,6 +21,7 @@ from ._errors import Closed, Unavailable
 from ._host import THREADS, Host, Latch, current_host
 from ._link import Link
 from ._loop import Loop, Task, sleep
+from ._router import Router
 from ._session import Session
 from ._subscription import Topics
 from ._tls import Certificates
@@ -51,10 +53,10 @@ class Core:
         self._circuit_breaker = circuit_breaker
         certificates = Certificates(config)
         self.loop = Loop()
-        self.link = Link(self.loop, config, certificates, current_host().log)
-        self.topics = Topics(self.link)
+        self.router = Router(self.loop, config, certificates, current_host().log, self._wake_requests)
+        self._topics: dict[Link, Topics] = {}
         self.calls: set[Call[Any]] = set()
-        self.permit_queues: dict[str, Any] = {}
+        self.permit_queues: dict[object, Any] = {}
         self.closing = False
         self.closed = Latch()
         self.may_explain, self.may_warn = _Budget().take, _Budget().take
@@ -76,23 +78,32 @@ class Core:
             raise Closed("the client is closed", "closed")
         self.loop.call(lambda: self.loop.spawn(task()))
 
-    def refuse_in_outage(self, wait: float) -> None:
+    def refuse_in_outage(self, link: Link, wait: float) -> None:
         """Raises Unavailable for a request with a limit while the circuit breaker is open."""
-        if wait < math.inf and self._circuit_breaker and self.link.breaker.is_open:
-            raise Unavailable(f"the service is down, and the circuit breaker is open: {self.link.describe()}", "circuit_open")
+        if wait < math.inf and self._circuit_breaker and link.breaker.is_open:
+            raise Unavailable(f"the service is down, and the circuit breaker is open: {link.describe()}", "circuit_open")
 
     def warn(self, host: Host, message: str) -> None:
         if self.may_warn():
             host.log(logging.WARNING, message)
 
-    def session(self, ttl: float | None) -> Session:
+    def topics(self, link: Link) -> Topics:
+        return self._topics.setdefault(link, Topics(link))
+
+    def _wake_requests(self) -> None:
+        for claim in self.claims():
+            if not claim.granted and not claim.holding.queued:
+                claim.holding.changed.notify()
+
+    def session(self, link: Link, ttl: float | None) -> Session:
         """Returns the session for a new owner. Only the background thread may call it."""
         ttl = ttl or self.ttl
         for session in self._sessions:
-            if session.ttl == ttl and not session.over and session.waiting < _MAX_WAITING and not self._is_stale(session):
+            fits = session.link is link and session.ttl == ttl
+            if fits and not session.over and session.waiting < _MAX_WAITING and not self._is_stale(session):
                 return session
         self._end_idle_sessions()
-        self._sessions.append(Session(self.link, ttl, self.label))
+        self._sessions.append(Session(link, ttl, self.label))
         return self._sessions[-1]
 
     def _is_stale(self, session: Session) -> bool:
@@ -102,8 +113,10 @@ class Core:
     def _end_idle_sessions(self) -> None:
         self._sessions = [session for session in self._sessions if not session.over]
         idle = [session for session in self._sessions if not (session.holdings or session.writing) or self._is_stale(session)]
-        for rank, session in enumerate(sorted(idle, key=lambda session: -session.idle_since)):
-            if rank >= _MAX_IDLE_SESSIONS or now() - session.idle_since > _IDLE_LASTS or self._is_stale(session):
+        counts: Counter[Link] = Counter()
+        for session in sorted(idle, key=lambda session: -session.idle_since):
+            counts[session.link] += 1
+            if counts[session.link] > _MAX_IDLE_SESSIONS or now() - session.idle_since > _IDLE_LASTS or self._is_stale(session):
                 self.loop.spawn(session.end())
 
     async def _sweep(self) -> None:
@@ -152,7 +165,7 @@ class Core:
         self.closing = True
         if bug:
             trace = "".join(traceback.format_exception(type(bug), bug, bug.__traceback__))
-            self.link.log(logging.ERROR, f"the background thread has failed; please report this bug\n{trace}")
+            self.router.home.log(logging.ERROR, f"the background thread has failed; please report this bug\n{trace}")
         self._interrupt("the background thread of the client has ended")
         for claim in self.claims():
             claim.ended.set()

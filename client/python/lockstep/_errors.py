@@ -55,6 +55,7 @@ class Exhausted(Refused):
 
 _BY_REASON: dict[str, type[Error]] = {
     "": Unavailable, "not_bound": Unavailable, "too_slow": Unavailable, "deadlock": Deadlock, "died": Deadlock, "version": ValueChanged,
+    "moved": Refused, "moving": Refused,
 }
 _BY_CODE: dict[str, type[Error]] = {
     "unauthenticated": Denied, "permission_denied": Denied, "aborted": NotAcquired, "resource_exhausted": Exhausted,

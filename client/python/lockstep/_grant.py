@@ -121,7 +121,7 @@ class Grant:
 
         if not self.remaining():  # within the margin, the program may still record how far it has come
             self.check()
-        return Call[T](claim.core).start(while_held)
+        return Call[T](claim.core, claim.target).start(while_held)
 
     def _warn_unless(self, released: bool) -> None:
         if not released and not self._claim.loss() and self._claim.core.may_warn():

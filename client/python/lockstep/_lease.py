@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import os
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from ._claim import Claim
@@ -12,7 +13,10 @@ from ._core import Core
 from ._errors import Error, LockLost, Refused, Unavailable
 from ._holding import Holding
 from ._http import Json
+from ._link import RPC_TIMEOUT, Link
+from ._loop import sleep
 from ._owners import current_actor
+from ._router import MOVES
 from ._terms import Terms
 
 _ENDED = ("lease_ended", "lease_unknown", "not_holder", "revoked")
@@ -29,11 +33,11 @@ class Lease:
     secret: str = field(repr=False)
 
 
-async def _release(core: Core, secret: str) -> bool:
+async def _release(core: Core, link: Link, secret: str) -> bool:
     """Returns False if the lease had ended."""
     end = now() + core.timeout
     try:
-        await core.link.call("LeaseService/Release", {"secret": secret}, lambda: now() < end)
+        await link.call("LeaseService/Release", {"secret": secret}, lambda: now() < end)
     except Error as error:
         return error.reason not in _ENDED
     return True
@@ -43,8 +47,8 @@ class LeaseRequest(Claim):
     """Takes a lease, and releases it unless the caller takes it over by setting `kept`."""
 
     def __init__(self, core: Core, terms: Terms, locks: list[Json] | None = None) -> None:
-        core.refuse_in_outage(terms.wait)
         super().__init__(core, terms)
+        core.refuse_in_outage(self.target.link, terms.wait)
         self._locks = locks or [{"path": path, **terms.mode} for path in terms.paths]
         self.secret, self.kept = os.urandom(16).hex(), False
         self._sent = False
@@ -61,22 +65,37 @@ class LeaseRequest(Claim):
         while not self.given_up:
             left = min(self.began + terms.wait - now(), 2e6)
             wait_ms = -1 if terms.wait == math.inf else max(round(left * 1000), 1) if terms.wait else 0
+            link = self._choose_cluster()
+            # A short wait must notice a silent cluster in time to ask the others for their routes.
+            timeout = RPC_TIMEOUT if link.federated and terms.wait < RPC_TIMEOUT else 4
             sent, self._sent = now(), True
             try:
                 # The service keeps its place for 6 s after a request has ended.
                 body = {**request, "secret": self.secret, "waitMs": wait_ms}
-                answer = await self.core.link.attempt("LeaseService/Acquire", body, terms.trace_header, 4)
+                answer = await link.attempt("LeaseService/Acquire", body, terms.trace_header, timeout)
                 self.holding.add(answer)
                 return
             except Unavailable:
-                if now() - sent >= 4 and self.core.link.answered_at > sent:  # that silence was a wait in the queue
+                if now() - sent >= 4 and link.answered_at > sent:  # that silence was a wait in the queue
                     self._heard_at = now()
                 tries += 1
-                await self.core.link.back_off(tries)
+                await link.back_off(tries)
             except Refused as error:
-                if error.reason != "lease_ended":
+                if error.reason in MOVES:
+                    self._heard_at = now()
+                    self._sent = tries > 0  # a copy without an answer may still arrive
+                    await self.target.redirect(error)
+                elif error.reason == "lease_ended":
+                    self.secret = os.urandom(16).hex()  # it has lost its place
+                else:
                     raise
-                self.secret = os.urandom(16).hex()  # it has lost its place
+
+    def _choose_cluster(self) -> Link:
+        """A request that leaves a cluster is withdrawn there, and gets a new secret. So no secret has two leases."""
+        if self._sent and self.target.is_outdated():
+            self.core.loop.spawn(_release(self.core, self.target.link, self.secret))
+            self.secret = os.urandom(16).hex()
+        return self.target.choose()
 
     def give_up(self) -> None:
         waiting = not self.given_up and not self.granted
@@ -85,7 +104,7 @@ class LeaseRequest(Claim):
             self.core.loop.call(lambda: self.core.loop.spawn(self.give_back()))
 
     async def give_back(self) -> bool:
-        return self.kept or not self._sent or await _release(self.core, self.secret)
+        return self.kept or not self._sent or await _release(self.core, self.target.link, self.secret)
 
     def keep(self) -> Lease:
         self.kept = True
@@ -108,7 +127,7 @@ class Adoption(Claim):
 
     async def obtain(self) -> None:
         try:
-            answer = await self._extend()
+            answer = await self._find()
         except Refused as error:
             raise LockLost(str(error), error.reason) if error.reason in _ENDED else error from None
         for grant in answer, *answer.get("and", ()):
@@ -119,12 +138,48 @@ class Adoption(Claim):
         self._scope.leases.add(self)
         self.core.loop.spawn(self._renew())
 
-    async def _extend(self) -> Json:
+    async def _find(self) -> Json:
+        """A secret does not name its cluster, so this extends the lease at all of them. It is unknown only if all say so."""
+        outcomes: dict[Link, tuple[Json, Span] | Error | None] = {}
+        router, searching = self.core.router, True
+
+        async def ask(link: Link) -> None:
+            try:
+                outcomes[link] = await self._extend(link, lambda: searching and not link.removed)
+            except Error as error:
+                while searching and error.reason == "lease_unknown" and await link.is_federated() and not await router.fetch(link):
+                    await sleep(_TICK)  # its table may have further clusters
+                outcomes[link] = error
+            self.holding.changed.notify()
+
+        try:
+            while not self.given_up:
+                links, errors = router.links(), []
+                for link in links:
+                    if link not in outcomes:
+                        outcomes[link] = None
+                        self.core.loop.spawn(ask(link))
+                    outcome = outcomes[link]
+                    if isinstance(outcome, Error):
+                        errors.append(outcome)
+                        continue
+                    self.target.link = link  # it has the lease, or has not answered
+                    if outcome:
+                        answer, self._validity = outcome
+                        return answer
+                telling = [error for error in errors if error.reason != "lease_unknown"]
+                if len(errors) == len(links) or any(error.reason in _ENDED for error in telling):
+                    raise (telling or errors)[0]
+                await self.holding.changed.wait(_TICK)
+        finally:
+            searching = False
+        raise self.target.unavailable()
+
+    async def _extend(self, link: Link, wanted: Callable[[], bool]) -> tuple[Json, Span]:
         sent = Span()
-        answer = await self.core.link.call("LeaseService/Extend", self._request, lambda: not self.given_up and not self.loss())
+        answer = await link.call("LeaseService/Extend", self._request, wanted)
         sent.length = answer.get("validForMs", math.inf) / 1000
-        self._validity = sent
-        return answer
+        return answer, sent
 
     async def _renew(self) -> None:
         due = Span(self.core.ttl / 6)
@@ -133,7 +188,7 @@ class Adoption(Claim):
             try:
                 if not due.left():
                     due = Span(due.length)
-                    await self._extend()
+                    _, self._validity = await self._extend(self.target.link, lambda: not self.given_up and not self.loss())
             except Error as error:
                 if error.reason == "revoked":
                     self.holding.revoke(str(error))
@@ -142,4 +197,5 @@ class Adoption(Claim):
 
     async def give_back(self) -> bool:
         self._scope.leases.discard(self)
-        return not self.granted or await _release(self.core, self._request["secret"])  # after a failure, the program may try again
+        # After a failure, the program may try again.
+        return not self.granted or await _release(self.core, self.target.link, self._request["secret"])

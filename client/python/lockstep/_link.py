@@ -5,7 +5,8 @@ from __future__ import annotations
 import logging
 import math
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from contextlib import suppress
 
 from ._breaker import Breaker
 from ._clock import now
@@ -44,9 +45,20 @@ class _Node:
 
 
 class Link:
-    """Only `describe` and `breaker.is_open` are for other threads."""
+    """The way to one cluster. Only `describe` and the breaker's properties are for other threads.
 
-    def __init__(self, loop: Loop, config: Config, certificates: Certificates, log: Callable[[int, str], None]) -> None:
+    In a federation, it calls on_status when a node has told its status, and on_failure again and again while none serves requests.
+    """
+
+    def __init__(
+        self, loop: Loop, config: Config, certificates: Certificates, log: Callable[[int, str], None],
+        on_status: Callable[[Link], None], on_failure: Callable[[Link], None],
+    ) -> None:
+        self._on_status, self._on_failure = on_status, on_failure
+        self.cluster = config.cluster
+        self.federated = self.removed = False
+        self._endpoints = tuple(config.endpoints)
+        self._interruptions = 0
         self.loop, self.log = loop, log
         self._config, self._certificates = config, certificates
         self._nodes = {address: _Node(loop, address) for address in config.endpoints}
@@ -61,7 +73,34 @@ class Link:
 
     def describe(self) -> str:
         failures = "; ".join(f"{node.address}: {node.failure}" for node in self._nodes.values() if node.failure)
-        return f"no node has served the request; see `lockstep status`: {failures or 'no answer in time'}"
+        which = f" of cluster {self.cluster}" if self.federated else ""
+        return f"no node{which} has served the request; see `lockstep status`: {failures or 'no answer in time'}"
+
+    def join(self, cluster: str, addresses: Iterable[str]) -> None:
+        """Takes what the table of a federation says of the cluster."""
+        self.cluster, self.federated = cluster, True
+        if self._config.endpoints and self._config.only_endpoints:
+            return
+        listed = {}
+        for address in addresses:
+            with suppress(ConfigError):
+                listed[address] = self._nodes.get(address) or _Node(self.loop, address)
+        self._endpoints = (*self._config.endpoints, *listed)
+        self._nodes = {**self._nodes, **listed}
+
+    async def is_federated(self) -> bool:
+        """Waits for a status that is on its way, because the last one may be weeks old."""
+        while not self.federated and self._node and self._node.probing:
+            await sleep(_HEAD_START)
+        return self.federated
+
+    def interrupt_if_silent(self) -> None:
+        """Fails the attempts that wait for a cluster in trouble, so that their callers look at the routes again."""
+        if self.breaker.is_suspicious:
+            self._interruptions += 1
+            for node in self._nodes.values():
+                for connection in node.busy:
+                    connection.close()
 
     async def call(self, method: str, request: Json, wanted: Callable[[], bool], headers: str = "") -> Json:
         """Repeats a request until it is answered or refused. It raises Unavailable once the answer is no longer wanted."""
@@ -86,8 +125,9 @@ class Link:
         try:
             await self._open(node, connection)
             answer = await connection.post(method, request, headers)
-            node.failure = None
-            self.breaker.served()
+            if "consistency" not in request:  # a stale read needs no leader
+                node.failure = None
+                self.breaker.served()
             return answer
         except (OSError, ValueError, Unavailable) as error:
             raise self._failed(node, error) from None
@@ -108,6 +148,10 @@ class Link:
 
     async def _is_up(self) -> bool:
         """Sends the cheapest request that needs a quorum. Wrong credentials and a quota that is used up are no outage."""
+        if self.removed:
+            return True  # or the probes would never end
+        if self.federated:
+            self._on_failure(self)
         try:
             await self.attempt("ClusterService/ListMembers", {})
         except Error as error:
@@ -118,8 +162,11 @@ class Link:
     async def _choose(self) -> _Node:
         if not self._node or now() - self._node.probed_at > _STATUS_LASTS:
             self._search()
+        interruptions = self._interruptions
         while not self._node and (self._searching or any(node.probing for node in self._nodes.values())):
             await self._moved.wait(_HEAD_START)
+            if interruptions != self._interruptions:
+                break
         if not self._node:
             self.breaker.suspect()
             raise self._diagnosis()
@@ -131,6 +178,8 @@ class Link:
         for node in nodes:
             if isinstance(node.failure, Denied) and not self._node:
                 return Denied(str(node.failure), node.failure.reason)
+        if not self._config.endpoints:  # the addresses come from a table, which may be old
+            return Unavailable(self.describe())
         for node in nodes:
             alert = isinstance(node.failure, ssl.SSLError) and "ALERT" in str(node.failure)
             if not alert and not isinstance(node.failure, (ConfigError, ssl.SSLCertVerificationError)):
@@ -176,7 +225,7 @@ class Link:
         return self._diagnosis()
 
     def _search(self) -> None:
-        if not self._searching:
+        if not self._searching and self._nodes:
             self.loop.spawn(self._ask_around())
 
     async def _ask_around(self) -> None:
@@ -208,8 +257,10 @@ class Link:
             status: Json = (await connection.post("ClusterService/GetStatus", {}, "")).get("status", {})
         finally:
             self._put_back(node, connection)
-        if self._config.cluster not in ("", status.get("cluster")):
-            raise ConfigError(f"the node belongs to cluster {status.get('cluster')}, not to {self._config.cluster}")
+        if self.cluster not in ("", status.get("cluster")):
+            raise ConfigError(f"the node belongs to cluster {status.get('cluster')}, not to {self.cluster}")
+        if status.get("federation"):  # the endpoints may belong to several clusters, and the first one that answers counts
+            self.cluster, self.federated = status["cluster"], True
         return status
 
     async def _learn(self, node: _Node, status: Json) -> None:
@@ -221,7 +272,7 @@ class Link:
             if self._node and before not in ("", self.epoch):  # watches may be waiting for a position of the old epoch
                 self._move(node)
         if status.get("members") and not self._config.only_endpoints:
-            addresses = (*self._config.endpoints, *(member["address"] for member in status["members"]))
+            addresses = (*self._endpoints, *(member["address"] for member in status["members"]))
             self._nodes = {address: self._nodes.get(address) or _Node(self.loop, address) for address in addresses}
         for known in self._nodes.values():
             known.name.prefetch()
@@ -232,6 +283,8 @@ class Link:
         current = self._node
         if not current or node.leads_in > current.leads_in or (current.failure and not _is_busy(current.failure) and not node.failure):
             self._move(node)
+        if self.federated:
+            self._on_status(self)
 
     def _move(self, node: _Node) -> None:
         old, self._node = self._node, node

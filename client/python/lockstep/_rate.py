@@ -42,7 +42,7 @@ class PermitRequest(LeaseRequest):
         return max(request._heard_at for request in (self, *front))
 
     async def obtain(self) -> None:
-        key = self.terms.paths[0] if self.terms.wait else ""  # requests that do not wait share one queue
+        key = self.terms.paths[0] if self.terms.wait else self.target.choose()  # the tries at one cluster share a queue
         queue: _Queue = self.core.permit_queues.setdefault(key, _Queue())
         self._queue = queue
         queue.requests[self] = None

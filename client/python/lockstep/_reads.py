@@ -94,10 +94,14 @@ async def get_value(link: Link, path: str, wanted: Callable[[], bool]) -> Value:
     return value_of(locks[0] if locks and locks[0]["path"] == path else {})
 
 
-async def set_value(session: Session, path: str, data: bytes, conditions: Json, wanted: Callable[[], bool]) -> int:
+async def set_value(
+    session: Session, path: str, data: bytes, conditions: Json, wanted: Callable[[], bool], wanted_here: Callable[[], bool] | None = None
+) -> int:
+    """wanted_here counts only until the write is sent. After that, it must stay with its cluster, or it could take effect twice."""
     body = {"path": path, "data": base64.b64encode(data).decode(), **conditions}
     session.writing += 1
     try:
+        await session.until_open(wanted_here or wanted)
         return int((await session.send("LockService/SetValue", body, wanted))["valueSet"].get("version", 0))
     finally:
         session.writing -= 1

@@ -44,7 +44,7 @@ class Session:
     """Other threads may read `validity`, `heard_at` and `answered_at`."""
 
     def __init__(self, link: Link, ttl: float, label: str) -> None:
-        self._link, self.ttl = link, ttl
+        self.link, self.ttl = link, ttl
         self.validity = Span()
         self.heard_at = self.answered_at = -math.inf
         self.idle_since = now()
@@ -64,6 +64,13 @@ class Session:
         self._grants: dict[int, Holding] = {}  # by token
         link.loop.spawn(self._run(label))
 
+    async def until_open(self, wanted: Callable[[], bool]) -> None:
+        """Returns when the session is open or over. It raises Unavailable once that is no longer wanted."""
+        while not self.over and not self._header:
+            if not wanted():
+                raise Unavailable(self.link.describe())
+            await self._changed.wait(_TICK)
+
     async def send(
         self, method: str, body: Json, wanted: Callable[[], bool] = lambda: True, *, urgent: bool = False, holding: Holding | None = None
     ) -> Json:
@@ -77,7 +84,7 @@ class Session:
             if self._refusal:
                 raise type(self._refusal)(str(self._refusal), self._refusal.reason)
             if self.over or not wanted():
-                raise Unavailable("the session has ended" if self.over else self._link.describe())
+                raise Unavailable("the session has ended" if self.over else self.link.describe())
             sequence = self._sequence = self._sequence + 1
             self._unanswered[sequence] = None
             index, n = self._position
@@ -91,7 +98,7 @@ class Session:
 
     async def call(self, method: str, request: Json, wanted: Callable[[], bool], headers: str = "") -> Json:
         try:
-            return await self._link.call(method, request, lambda: not self.over and wanted(), self._header + headers)
+            return await self.link.call(method, request, lambda: not self.over and wanted(), self._header + headers)
         except Refused as error:
             if error.reason not in _GONE:
                 raise
@@ -163,7 +170,7 @@ class Session:
         if header:
             with suppress(Error):  # then it expires
                 request = {"header": {"sequence": sequence, "acknowledgedThrough": sequence - 1}}
-                await self._link.call("SessionService/EndSession", request, lambda: True, header)
+                await self.link.call("SessionService/EndSession", request, lambda: not self.link.removed, header)
 
     def _acknowledged(self) -> int:
         return next(iter(self._unanswered), self._sequence + 1) - 1
@@ -205,10 +212,10 @@ class Session:
             self._expire()
         if self.over:
             return
-        self._link.log(logging.DEBUG, f"opened session {opened['session']} with a TTL of {self.ttl:g} s")
+        self.link.log(logging.DEBUG, f"opened session {opened['session']} with a TTL of {self.ttl:g} s")
         self._header, self.validity = f"Lockstep-Session: {opened['session']}.1.{secret.hex()}\r\n", sent
         self._changed.notify()
-        self._link.loop.spawn(self._follow())
+        self.link.loop.spawn(self._follow())
         await self._send_heartbeats(sent)
 
     async def _send_heartbeats(self, sent: Span) -> None:
@@ -226,11 +233,11 @@ class Session:
                 sent, tries = span, 0
             else:
                 tries += 1
-                await self._link.back_off(tries)
+                await self.link.back_off(tries)
 
     async def _send_heartbeat(self, sent: Span) -> bool:
         try:
-            answer = await self._link.attempt("SessionService/SendHeartbeats", {}, self._header, min(max(self.ttl / 5, 1), RPC_TIMEOUT))
+            answer = await self.link.attempt("SessionService/SendHeartbeats", {}, self._header, min(max(self.ttl / 5, 1), RPC_TIMEOUT))
         except Error as error:
             self._handle(error)
             return False
@@ -244,7 +251,7 @@ class Session:
         self._heartbeat = _position(result, "grantsPosition"), sent
         self._advance(self._position)
         if "offeredTtlNs" in result:
-            self._link.loop.spawn(self._shorten(result))
+            self.link.loop.spawn(self._shorten(result))
         return True
 
     async def _shorten(self, offer: Json) -> None:
@@ -270,7 +277,7 @@ class Session:
         tries = 0
         while not self.over:
             try:
-                self._stream = await self._link.stream("SessionService/Follow", {"keepaliveMs": _KEEPALIVE_MS}, self._header, RPC_TIMEOUT)
+                self._stream = await self.link.stream("SessionService/Follow", {"keepaliveMs": _KEEPALIVE_MS}, self._header, RPC_TIMEOUT)
                 while not self.over:
                     self._apply(await self._stream.next())
                     self.heard_at, tries = now(), 0
@@ -278,7 +285,7 @@ class Session:
             except Error as error:
                 self._handle(error)
                 tries += 1
-                await self._link.back_off(tries)
+                await self.link.back_off(tries)
 
     def _apply(self, message: Json) -> None:
         if "answer" in message:

@@ -10,6 +10,7 @@ from ._http import Json
 from ._link import Link, Stream
 from ._loop import Signal
 from ._reads import Value, value_of
+from ._routes import Scope, Table
 from ._session import word
 
 _CONFIRM_MS = 3000  # the link checks the epoch after a shorter silence
@@ -18,8 +19,6 @@ _MAX_BUFFER = 4096
 _REFUSALS = {"REASON_INVALID": "invalid_argument", "REASON_FORBIDDEN": "permission_denied", "REASON_QUOTA": "resource_exhausted"}
 
 Position = tuple[int, int]
-Scope = tuple[str, bool]
-"""A path, and whether the locks below it count."""
 
 
 class Event(NamedTuple):
@@ -44,28 +43,30 @@ def _event(message: Json) -> Event:
     return Event(word(message, "kind"), message.get("path", ""), int(message.get("token", 0)), value_of(message), word(message, "reason"))
 
 
-class Reader:
-    """The background's part of one watch. With a full buffer it leaves its subscription, so a slow program delays nobody."""
+class Listing(NamedTuple):
+    locks: list[Event]
+    table: Table | None
+    """Set if other clusters may have a part of the scope."""
 
-    def __init__(self, topics: Topics, scope: Scope) -> None:
+
+class Reader:
+    """One watch at one cluster. With a full buffer it leaves its subscription, so a slow program delays nobody."""
+
+    def __init__(self, topics: Topics, scope: Scope, changed: Signal) -> None:
         self._topics, self.scope = topics, scope
         self.events: deque[Event] = deque()
-        self.changed = Signal()
+        self.listing: Listing | None = None
+        """It comes before the events."""
+        self.changed = changed
         self.subscription: _Subscription | None = None
         self.after: Position | None = None
         """It has had all events up to here, in `epoch`. None asks for a listing."""
         self.epoch = ""
         self.error: Error | None = None
-        self.closed = False
 
-    async def fill(self) -> None:
-        while not self.events and not self.closed:
-            if self.error:
-                raise self.error
-            if not self.subscription:
-                self._topics.subscribe(self)
-                continue
-            await self.changed.wait()
+    def resume(self) -> None:
+        while not self.subscription and not self.listing:
+            self._topics.subscribe(self)
 
     def leave(self) -> None:
         subscription, self.subscription = self.subscription, None
@@ -208,10 +209,13 @@ class _Subscription:
         if page.get("more"):
             return
         self.after, self.epoch = _position(page["info"].get("position", {})), self._link.epoch
-        events, self._listed = [Event("reset", self.scope[0]), *self._listed, Event("current", self.scope[0])], []
+        listing = Listing(self._listed, Table(page["info"]["routes"]) if "routes" in page["info"] else None)
+        self._listed = []
         for reader in list(self.readers):
             reader.after, reader.epoch = self.after, self.epoch
-            reader.put(events)
+            reader.listing = listing
+            reader.events.clear()  # only reports about the connection
+            reader.changed.notify()
         if self.readers:
             self._topics.merge(self)
 

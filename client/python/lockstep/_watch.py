@@ -9,7 +9,9 @@ from typing import Generic, TypeVar
 from ._call import Call
 from ._core import Core
 from ._errors import Closed
-from ._subscription import Event, Reader
+from ._merge import Merge
+from ._router import Target
+from ._subscription import Event
 
 T = TypeVar("T")
 
@@ -24,7 +26,8 @@ class Watch(Generic[T]):
 
     def __init__(self, client: object, core: Core, path: str, recursive: bool, select: Callable[[Event], Iterable[T]]) -> None:
         self._client, self._core, self._select = client, core, select
-        self._reader = Reader(core.topics, (path, recursive))
+        self._reader = Merge(core, (path, recursive))
+        self._target = Target(core.router, path)
         self._pending = self._fetch()
 
     def close(self) -> None:
@@ -59,7 +62,7 @@ class Watch(Generic[T]):
 
     def _fetch(self) -> Call[None]:
         reader = self._reader
-        return _Next(self._core).start(lambda _: reader.fill())
+        return _Next(self._core, self._target).start(lambda _: reader.fill())
 
     def _next(self) -> Call[None]:
         if self._core.inherited():

@@ -543,7 +543,7 @@ own = lockstep.Client(endpoints=["n1.test:" + port], only_endpoints=True, timeou
 for ttl, answer in enumerate([lambda: lockstep.client.config.endpoints[0].rpartition(":")[0], fail, lambda: time.sleep(30)], 10):
     _socket.getaddrinfo = lambda host, *args: real(host if args[-1] else answer(), *args)
     own.lock(path, ttl=ttl).acquire().release()
-    own._running().loop.call(own._running().link._node.close_idle)
+    own._running().loop.call(own._running().router.home._node.close_idle)
 """)
 
     def test_fork(self) -> None:

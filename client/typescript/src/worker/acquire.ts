@@ -2,7 +2,7 @@
 
 import { hostname } from "node:os";
 import { HOLD_FACTOR, left, now, span } from "../clock.js";
-import { DeadlockError, NotAcquiredError, RefusedError, UnavailableError } from "../errors.js";
+import { DeadlockError, type LockstepError, NotAcquiredError, RefusedError, UnavailableError } from "../errors.js";
 import type { Terms } from "../protocol.js";
 import { Claim } from "./claim.js";
 import type { Core } from "./core.js";
@@ -10,6 +10,8 @@ import { Holding } from "./holding.js";
 import { type Json, TRACEPARENT } from "./http.js";
 import { reasonOf, type Wanted } from "./link.js";
 import { nameHolders } from "./reads.js";
+import { isMove } from "./router.js";
+import { byBytes } from "./routes.js";
 import { nanoseconds, type Session } from "./session.js";
 import { within } from "./signal.js";
 
@@ -42,8 +44,8 @@ const covers = (upper: string, path: string) => path.startsWith(upper) && (path.
 export class SessionClaim extends Claim {
   /** The innermost first. */
   #enclosing: SessionClaim[];
-  /** An enclosing lease that is in the way. */
-  readonly #lease?: Claim;
+  /** The enclosing leases. */
+  readonly #leases: Claim[];
   #owner?: Owner;
   #attemptBegan = this.began;
   #reportAt: number;
@@ -52,7 +54,7 @@ export class SessionClaim extends Claim {
   constructor(core: Core, id: number, terms: Terms, enclosing: Claim[]) {
     super(core, id, terms);
     this.#enclosing = enclosing.filter((outer) => outer instanceof SessionClaim);
-    this.#lease = enclosing.find((outer) => !(outer instanceof SessionClaim) && this.#overlaps(outer));
+    this.#leases = enclosing.filter((outer) => !(outer instanceof SessionClaim));
     this.#reportAt = terms.campaign ? Infinity : this.began + FIRST_REPORT_MS;
   }
 
@@ -67,7 +69,7 @@ export class SessionClaim extends Claim {
 
   protected override waitDeadline(): number {
     const deadline = super.waitDeadline();
-    if (!this.session || this.holding.queued) return deadline;
+    if (!this.session || this.holding.queued || this.target.refusal) return deadline;
     // It may be behind thousands of other requests of this process.
     return Math.max(deadline, Math.min(this.session.answeredAt + 1000, deadline + this.core.settings.timeoutMs));
   }
@@ -98,9 +100,7 @@ export class SessionClaim extends Claim {
     if (!owner) return true;
     this.holding.users--;
     const intact = this.holding.users > 0 || (await owner.session.free(this.holding));
-    this.#owner = undefined;
-    owner.claims.delete(this);
-    this.#finishAsking(owner);
+    this.#leave(owner);
     return intact;
   }
 
@@ -112,11 +112,19 @@ export class SessionClaim extends Claim {
   }
 
   async #attempt(): Promise<boolean> {
-    if (this.#lease) throw this.#waitsForItself(this.#lease, "a lease cannot take further locks, and covers those below it");
+    const lease = this.#leases.find((outer) => this.#overlaps(outer));
+    if (lease) throw this.#waitsForItself(lease, "a lease cannot take further locks, and covers those below it");
     this.#enclosing = this.#enclosing.filter((outer) => outer.wanted() && !outer.holding.state.mustStop);
     const related = this.#enclosing.filter((outer) => this.#overlaps(outer));
     if (this.#reenter(related)) return true;
-    if (this.#attemptBegan === this.began) this.core.refuseInOutage(this.terms);
+    this.target.link = related[0]?.target.link ?? this.target.choose(); // a held lock never moves
+    const foreign = [...this.#enclosing, ...this.#leases].find((outer) => outer.wanted() && outer.target.link !== this.target.link);
+    if (foreign && this.terms.waitMs === Infinity) {
+      await this.core.router.fetch(foreign.target.link);
+      if (!related.length && this.target.isOutdated()) return false;
+      throw this.#hidesDeadlock(foreign);
+    }
+    if (this.#attemptBegan === this.began) this.core.refuseInOutage(this.target.link, this.terms);
     const owner = this.#chooseOwner(related);
     if (!this.#isFree(owner)) {
       await this.#awaitTurn(owner);
@@ -131,16 +139,53 @@ export class SessionClaim extends Claim {
     owner.asking = this;
     owner.session.waiting++;
     owner.session.holdings.add(holding);
-    owner.session.acquire(holding, this.#request(), this.wanted);
-    const apart = !related.length && this.#enclosing.length > 0 && this.#enclosing[0]!.#owner !== owner;
+    owner.session.acquire(holding, this.#request(), () => this.wanted() && !holding.settled);
+    const apart = !related.length && this.#enclosing.length > 0 && this.#outerOwner() !== owner;
     while (this.wanted() && !holding.settled && !holding.error) {
       if (apart && this.#mayRejoin()) return false;
+      if (!related.length && !holding.queued && owner.claims.size === 1 && this.target.isOutdated()) {
+        this.#abandon(owner);
+        return false;
+      }
       await this.#wait(apart ? REJOIN_AFTER_MS / 3 : Infinity);
+    }
+    if (isMove(holding.error)) {
+      await this.#followMove(holding.error, related);
+      return false;
     }
     if (holding.error) throw holding.error;
     if (!this.wanted() || holding.fences.size < holding.paths.length) return false;
     this.#finishAsking(owner);
     return this.#confirm(owner.session);
+  }
+
+  #hidesDeadlock(outer: Claim): RefusedError {
+    const where = `this call runs under ${outer.terms.paths[0]} of cluster ${outer.target.link.cluster}`;
+    const why = `no cluster would see a deadlock with cluster ${this.target.link.cluster}`;
+    return new RefusedError(`${where}, and ${why}: limit it with waitMs`, "apart");
+  }
+
+  async #followMove(refusal: LockstepError, related: SessionClaim[]): Promise<void> {
+    if (refusal.reason === "moved" && related.length && this.terms.paths.length > 1) {
+      throw new RefusedError("the locks belong to different clusters: request them one by one", "apart");
+    }
+    this.#attemptBegan = now();
+    await this.giveBack();
+    await this.target.redirect(refusal);
+  }
+
+  /** Withdraws the request in the background, because its cluster may never answer. Nobody else uses the owner. */
+  #abandon(owner: Owner): void {
+    this.holding.users = 0;
+    void owner.session.free(this.holding);
+    this.holding = new Holding(this.terms.paths);
+    this.#leave(owner);
+  }
+
+  #leave(owner: Owner): void {
+    this.#owner = undefined;
+    owner.claims.delete(this);
+    this.#finishAsking(owner);
   }
 
   #overlaps(other: Claim): boolean {
@@ -150,6 +195,7 @@ export class SessionClaim extends Claim {
   #join(owner: Owner, holding: Holding): void {
     this.#owner = owner;
     this.holding = holding;
+    this.target.link = owner.session.link;
     owner.claims.add(this);
     const limit = Math.min(owner.session.ttlMs, this.terms.holdMs ?? Infinity);
     this.marginMs = this.terms.marginMs ?? limit / 6;
@@ -165,7 +211,7 @@ export class SessionClaim extends Claim {
 
   #request(): Json {
     const { paths, mode, waitMs, holdMs, link, traceparent } = this.terms;
-    const [first, ...and] = [...paths].sort((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b))).map((path) => ({ path, ...mode }));
+    const [first, ...and] = [...paths].sort(byBytes).map((path) => ({ path, ...mode }));
     if (waitMs > 0 && waitMs < Infinity) this.holding.waitUntil = this.began + waitMs;
     const holdNs = holdMs && nanoseconds(holdMs);
     return { ...first, and, owner: this.holding.owner, waitNs: waitMs ? -1 : 0, holdNs, link, [TRACEPARENT]: traceparent };
@@ -197,7 +243,7 @@ export class SessionClaim extends Claim {
     if (same[0]) {
       const taken = [...new Map(same.map((outer) => [outer.holding, outer.terms.mode.permits ?? Infinity])).values()];
       const fits = same.length === related.length && taken.reduce((sum, permits) => sum + permits, mode.permits ?? 0) <= (mode.of ?? 0);
-      if (fits) return new Owner(this.core.session(ttlMs)); // an owner has one grant of a lock
+      if (fits) return new Owner(this.core.session(this.target.link, ttlMs)); // an owner has one grant of a lock
       if (this.terms.reentrant || same[0].terms.mode.mode === "MODE_SHARED") {
         throw this.#waitsForItself(same[0], "that grant does not cover this request, so release it first");
       }
@@ -205,12 +251,18 @@ export class SessionClaim extends Claim {
     }
     if (related.some((outer) => outer.#owner !== related[0]!.#owner)) throw this.#waitsForItself(related[0]!, "take the upper lock first");
     if (related[0]) return related[0].#owner!;
-    return this.#unusedOuterOwner() ?? new Owner(this.core.session(ttlMs));
+    return this.#unusedOuterOwner() ?? new Owner(this.core.session(this.target.link, ttlMs));
+  }
+
+  /** Returns the owner of the innermost enclosing claim in the same cluster. */
+  #outerOwner(): Owner | undefined {
+    const outer = this.#enclosing.find(({ target }) => target.link === this.target.link);
+    return outer && outer.#owner;
   }
 
   /** Sharing the owner of an unrelated lock only lets the service find deadlocks. So it is not worth a wait. */
   #unusedOuterOwner(): Owner | undefined {
-    const owner = this.#enclosing[0] && this.#enclosing[0].#owner;
+    const owner = this.#outerOwner();
     const alone = owner && owner.claims.size === this.#enclosing.filter((outer) => outer.#owner === owner).length;
     return alone && (this.terms.ttlMs ?? this.core.settings.ttlMs) === owner.session.ttlMs ? owner : undefined;
   }
@@ -268,15 +320,20 @@ export class SessionClaim extends Claim {
     if (now() >= this.#reportAt) {
       this.#reportAt = now() + 2 * (now() - this.began);
       const waits = `still waiting for ${this.terms.paths.join(", ")} after ${Math.round((now() - this.began) / 1000)} s`;
-      if (this.core.mayExplain()) void this.#nameHolders(2000).then((holders) => this.core.link.log("warn", waits + holders));
+      if (this.core.mayExplain()) void this.#report(waits);
     }
     return this.holding.changed.wait(Math.min(ms, this.#reportAt - now()));
+  }
+
+  async #report(waits: string): Promise<void> {
+    const moving = this.target.refusal && !this.holding.queued;
+    this.target.link.log("warn", waits + (moving ? `; ${this.target.unavailable().message}` : await this.#nameHolders(2000)));
   }
 
   /** Returns a clause that says who is in the way, or nothing if the service does not tell in time. */
   async #nameHolders(ms: number): Promise<string> {
     const end = now() + ms;
-    const asked = nameHolders(this.core.link, this.terms.paths, () => now() < end).catch(() => "");
+    const asked = nameHolders(this.target.link, this.terms.paths, () => now() < end).catch(() => "");
     const clause = await within(ms, asked, "");
     return clause.endsWith(`pid ${process.pid} on ${hostname()}`) ? `${clause}, which is this process` : clause;
   }

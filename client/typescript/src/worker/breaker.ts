@@ -17,6 +17,11 @@ export class Breaker {
     return this.#unservedMs >= OPEN_AFTER_MS;
   }
 
+  /** A request has failed or is late, and none was served since. */
+  get isSuspicious(): boolean {
+    return !!this.#ticker;
+  }
+
   served(): void {
     clearInterval(this.#ticker);
     this.#ticker = undefined;

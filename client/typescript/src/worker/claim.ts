@@ -1,12 +1,14 @@
 // One use of locks by the program, from its request to its release.
 
 import { left, now } from "../clock.js";
-import { LockstepError } from "../errors.js";
+import { LockstepError, NotAcquiredError } from "../errors.js";
 import type { Granted, Terms } from "../protocol.js";
 import type { Core } from "./core.js";
 import { Holding } from "./holding.js";
 import type { Wanted } from "./link.js";
 import { setValue } from "./reads.js";
+import { Target } from "./router.js";
+import { byBytes } from "./routes.js";
 import type { Session } from "./session.js";
 
 const BEYOND_WAIT_MS = 1000; // for the answer to a wait that is over
@@ -17,6 +19,7 @@ const PAUSE_MS = 1000;
 /** Subclasses obtain the locks and give them back. */
 export abstract class Claim {
   readonly began = now();
+  readonly target: Target;
   holding: Holding;
   marginMs = 0;
   granted = false;
@@ -29,6 +32,7 @@ export abstract class Claim {
     readonly terms: Terms,
   ) {
     this.holding = new Holding(terms.paths);
+    this.target = new Target(core.router, [...terms.paths].sort(byBytes)[0]!);
   }
 
   /** Returns when `holding` has the locks, or when they are no longer wanted. */
@@ -54,7 +58,9 @@ export abstract class Claim {
   }
 
   protected overdue(): Error {
-    return this.core.link.unavailable();
+    const error = this.target.unavailable();
+    // A move counts as waiting.
+    return error.reason === "moving" && this.terms.waitMs ? new NotAcquiredError(error.message, error.reason) : error;
   }
 
   readonly wanted = () => !this.#ended;
@@ -73,6 +79,7 @@ export abstract class Claim {
       });
       if (!this.wanted()) throw new LockstepError("the request was withdrawn");
       this.granted = true;
+      this.target.refusal = undefined;
     } catch (error) {
       void this.end();
       if (!(error instanceof LockstepError)) throw error;
@@ -103,7 +110,8 @@ export abstract class Claim {
 
   setValue(data: string, untilReleased: boolean, wanted: Wanted): Promise<bigint> {
     const { path, token } = this.holding.names(this.terms.paths[0]!);
-    return setValue(this.session ?? this.core.session(), { path, token, data, goesWithGrant: untilReleased && !!data }, wanted);
+    const session = this.session ?? this.core.session(this.target.link);
+    return setValue(session, { path, token, data, goesWithGrant: untilReleased && !!data }, wanted);
   }
 
   async #end(): Promise<boolean> {

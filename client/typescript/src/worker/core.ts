@@ -7,12 +7,14 @@ import { type Message, RELEASE_PATIENCE_MS, type Requests, type Settings, type T
 import { SessionClaim } from "./acquire.js";
 import type { Claim } from "./claim.js";
 import { Adoption, LeaseRequest } from "./lease.js";
-import { Link, type Wanted } from "./link.js";
+import type { Link, Wanted } from "./link.js";
+import { Merge } from "./merge.js";
 import { PermitRequest } from "./permits.js";
 import { explain, getValue, setValue } from "./reads.js";
+import { Router, Target } from "./router.js";
 import { Session } from "./session.js";
 import { within } from "./signal.js";
-import { Reader, Topics } from "./watch.js";
+import { Topics } from "./watch.js";
 
 const MAX_WAITING = 3500; // of the 4,096 that a session may have; the rest is for nested requests
 const IDLE_LASTS_MS = 60_000;
@@ -31,12 +33,12 @@ function isStale(session: Session): boolean {
 }
 
 export class Core implements Handlers {
-  readonly link: Link;
+  readonly router: Router;
   readonly claims = new Map<number, Claim>();
-  readonly permitQueues = new Map<string, Set<PermitRequest>>();
+  readonly permitQueues = new Map<string | Link, Set<PermitRequest>>();
   readonly mayExplain = budget();
-  readonly #watches = new Map<number, Reader>();
-  readonly #topics: Topics;
+  readonly #watches = new Map<number, Merge>();
+  readonly #topics = new Map<Link, Topics>();
   readonly #sweeper = setInterval(() => this.#endIdleSessions(), IDLE_LASTS_MS / 6);
   #sessions: Session[] = [];
 
@@ -44,22 +46,28 @@ export class Core implements Handlers {
     readonly settings: Settings,
     readonly announce: (message: Message) => void,
   ) {
-    this.link = new Link(settings.config, (level, message) => announce({ kind: "log", level, message }));
-    this.#topics = new Topics(this.link);
+    const log: Link["log"] = (level, message) => announce({ kind: "log", level, message });
+    this.router = new Router(settings.config, log, () => this.#wakeRequests());
+  }
+
+  topics(link: Link): Topics {
+    if (!this.#topics.has(link)) this.#topics.set(link, new Topics(link));
+    return this.#topics.get(link)!;
   }
 
   /** Throws an UnavailableError for a request with a limit while the circuit breaker is open. */
-  refuseInOutage({ waitMs }: Terms): void {
-    if (waitMs === Infinity || !this.settings.circuitBreaker || !this.link.breaker.isOpen) return;
-    throw new UnavailableError(`the service is down, and the circuit breaker is open: ${this.link.unavailable().message}`, "circuit_open");
+  refuseInOutage(link: Link, { waitMs }: Terms): void {
+    if (waitMs === Infinity || !this.settings.circuitBreaker || !link.breaker.isOpen) return;
+    throw new UnavailableError(`the service is down, and the circuit breaker is open: ${link.unavailable().message}`, "circuit_open");
   }
 
   /** Returns the session for a new owner. */
-  session(ttlMs = this.settings.ttlMs): Session {
-    const found = this.#sessions.find((one) => one.ttlMs === ttlMs && !one.over && one.waiting < MAX_WAITING && !isStale(one));
+  session(link: Link, ttlMs = this.settings.ttlMs): Session {
+    const fits = (one: Session) => one.link === link && one.ttlMs === ttlMs;
+    const found = this.#sessions.find((one) => fits(one) && !one.over && one.waiting < MAX_WAITING && !isStale(one));
     if (found) return found;
     this.#endIdleSessions();
-    this.#sessions.push(new Session(this.link, ttlMs, this.settings.label, this.announce));
+    this.#sessions.push(new Session(link, ttlMs, this.settings.label, this.announce));
     return this.#sessions.at(-1)!;
   }
 
@@ -77,8 +85,8 @@ export class Core implements Handlers {
   }
 
   async acquireLease(id: number, terms: Terms) {
-    this.refuseInOutage(terms);
     const claim = terms.locks ? new PermitRequest(this, id, terms) : new LeaseRequest(this, id, terms);
+    this.refuseInOutage(claim.target.link, terms);
     const path = terms.paths[0]!;
     await claim.begin();
     return { path, ...claim.holding.fences.get(path)!, secret: claim.secret };
@@ -106,19 +114,19 @@ export class Core implements Handlers {
   }
 
   setValue(_: number, path: string, data: string, ifVersion?: string) {
-    return this.#inTime((wanted) => setValue(this.session(), { path, data, ifVersion }, wanted));
+    return this.#routed(path, (link, wantedHere, wanted) => setValue(this.session(link), { path, data, ifVersion }, wanted, wantedHere));
   }
 
   getValue(_: number, path: string) {
-    return this.#inTime((wanted) => getValue(this.link, path, wanted));
+    return this.#routed(path, (link, wanted) => getValue(link, path, wanted));
   }
 
   explain(_: number, path: string) {
-    return this.#inTime((wanted) => explain(this.link, path, wanted));
+    return this.#routed(path, (link, wanted) => explain(link, path, wanted));
   }
 
   async watch(id: number, path: string, recursive: boolean) {
-    this.#watches.set(id, new Reader(this.#topics, path, recursive));
+    this.#watches.set(id, new Merge(this, [path, recursive]));
   }
 
   async next(_: number, of: number) {
@@ -134,30 +142,42 @@ export class Core implements Handlers {
       ...this.#sessions.filter((session) => !used.has(session)).map((session) => session.end()),
     ];
     await within(RELEASE_PATIENCE_MS, Promise.all(ending), []);
-    if (!flag) return this.link.close();
+    if (!flag) return this.router.close();
     Atomics.store(flag, 0, 1);
     Atomics.notify(flag, 0);
   }
 
-  async #inTime<T>(request: (wanted: Wanted) => Promise<T>): Promise<T> {
+  #wakeRequests(): void {
+    for (const { granted, holding } of this.claims.values()) if (!granted && !holding.queued) holding.changed.notify();
+  }
+
+  #routed<T>(path: string, request: (link: Link, wantedHere: Wanted, wanted: Wanted) => Promise<T>): Promise<T> {
+    const target = new Target(this.router, path);
+    return this.#inTime(target, (wanted) => target.call((link, wantedHere) => request(link, wantedHere, wanted), wanted));
+  }
+
+  async #inTime<T>(target: Target, request: (wanted: Wanted) => Promise<T>): Promise<T> {
     let wanted = true;
     const answered = request(() => wanted).then((result) => ({ result }));
     const answer = await within(this.settings.timeoutMs, answered, undefined);
     wanted = false;
-    if (!answer) throw this.link.unavailable();
+    if (!answer) throw target.unavailable();
     return answer.result;
   }
 
   async #whileHeld<T>(of: number, request: (claim: Claim, wanted: Wanted) => Promise<T>): Promise<T> {
     const claim = this.claims.get(of);
     if (!claim?.wanted()) throw new RefusedError("the lock has ended", "not_holder");
-    return this.#inTime((wanted) => request(claim, () => wanted() && claim.wanted() && claim.timeLeft() > 0));
+    return this.#inTime(claim.target, (wanted) => request(claim, () => wanted() && claim.wanted() && claim.timeLeft() > 0));
   }
 
   #endIdleSessions(): void {
     this.#sessions = this.#sessions.filter((session) => !session.over);
     const idle = this.#sessions.filter((session) => !(session.holdings.size || session.writing) || isStale(session));
-    for (const [rank, session] of idle.sort((a, b) => b.idleSince - a.idleSince).entries()) {
+    const counts = new Map<Link, number>();
+    for (const session of idle.sort((a, b) => b.idleSince - a.idleSince)) {
+      const rank = counts.get(session.link) ?? 0;
+      counts.set(session.link, rank + 1);
       if (rank >= MAX_IDLE_SESSIONS || now() - session.idleSince > IDLE_LASTS_MS || isStale(session)) void session.end();
     }
   }

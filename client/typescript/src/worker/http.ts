@@ -31,6 +31,8 @@ const BY_REASON: Record<string, typeof errors.LockstepError> = {
   deadlock: errors.DeadlockError,
   died: errors.DeadlockError,
   version: errors.ValueChangedError,
+  moved: errors.RefusedError,
+  moving: errors.RefusedError,
 };
 const BY_CODE: Record<string, typeof errors.LockstepError> = {
   unauthenticated: errors.DeniedError,

@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { SecureContext } from "node:tls";
+import { splitAddress } from "../address.js";
 import { now } from "../clock.js";
 import { ConfigError, DeniedError, LockstepError, RefusedError, UnavailableError } from "../errors.js";
 import type { Config, Logger } from "../types.js";
@@ -33,7 +34,27 @@ const isDown = (node: Node) => !!node.failure && reasonOf(node.failure) !== "bus
 
 const isMismatch = (error?: NodeJS.ErrnoException) => error instanceof ConfigError || /CERT|ALERT|SIGNATURE/.test(error?.code ?? "");
 
+function isAddress(text: string): boolean {
+  try {
+    return !!splitAddress(text);
+  } catch {
+    return false;
+  }
+}
+
+/** Hears from the links of a federation. */
+export interface Listener {
+  /** Called when a node has told its status. */
+  refresh(link: Link): void;
+  /** Called again and again while no node serves requests. */
+  askAround(link: Link): void;
+}
+
+/** The way to one cluster. */
 export class Link {
+  cluster: string;
+  federated = false;
+  removed = false;
   /** When a node last said that the cluster has a quorum. */
   answeredAt = -Infinity;
   epoch = "";
@@ -42,6 +63,8 @@ export class Link {
   readonly #tls: () => SecureContext;
   readonly #moved = new Signal();
   readonly #slots = new Semaphore(CONNECTIONS);
+  #endpoints: readonly string[];
+  #interruptions = 0;
   #nodes: Node[] = [];
   #node?: Node;
   #searching = false;
@@ -50,14 +73,41 @@ export class Link {
   constructor(
     config: Config,
     readonly log: (level: keyof Logger, message: string) => void,
+    readonly listener: Listener,
   ) {
+    this.cluster = config.cluster;
+    this.#endpoints = config.endpoints;
     this.#config = config;
     this.#tls = certificates(config);
     this.#know(config.endpoints);
   }
 
   unavailable(): UnavailableError {
-    return new UnavailableError(`no node has served the request; see \`lockstep status\`: ${this.#failures() || "no answer in time"}`);
+    const none = this.federated ? `no node of cluster ${this.cluster}` : "no node";
+    return new UnavailableError(`${none} has served the request; see \`lockstep status\`: ${this.#failures() || "no answer in time"}`);
+  }
+
+  /** Takes what the table of a federation says of the cluster. */
+  join(cluster: string, addresses: string[]): void {
+    const { endpoints, onlyEndpoints } = this.#config;
+    this.cluster = cluster;
+    this.federated = true;
+    if (endpoints.length && onlyEndpoints) return;
+    this.#endpoints = [...endpoints, ...addresses.filter(isAddress)];
+    this.#know([...this.#nodes.map((node) => node.address), ...this.#endpoints]);
+  }
+
+  /** Waits for a status that is on its way, because the last one may be weeks old. */
+  async isFederated(): Promise<boolean> {
+    while (!this.federated && this.#node?.probing) await sleep(HEAD_START_MS);
+    return this.federated;
+  }
+
+  /** Fails the attempts that wait for a cluster in trouble, so that their callers look at the routes again. */
+  interruptIfSilent(): void {
+    if (!this.breaker.isSuspicious) return;
+    this.#interruptions++;
+    for (const node of this.#nodes) node.closeAll();
   }
 
   close(): void {
@@ -88,6 +138,7 @@ export class Link {
     const node = await this.#choose();
     try {
       const answer = await node.post(this.#exchange(node, { method, body, session, timeoutMs }));
+      if (body.consistency) return answer; // a stale read needs no leader
       node.failure = undefined;
       this.breaker.served();
       return answer;
@@ -112,7 +163,9 @@ export class Link {
 
   /** Sends the cheapest request that needs a quorum. Wrong credentials and a quota that is used up are no outage. */
   async #isUp(): Promise<boolean> {
-    const outcome = this.#closed || (await this.attempt("ClusterService/ListMembers", {}).catch((error) => error));
+    if (this.#closed || this.removed) return true; // or the probes would never end
+    if (this.federated) this.listener.askAround(this);
+    const outcome = await this.attempt("ClusterService/ListMembers", {}).catch((error) => error);
     return !(outcome instanceof UnavailableError) || reasonOf(this.#node?.failure) === "busy";
   }
 
@@ -128,7 +181,11 @@ export class Link {
 
   async #choose(): Promise<Node> {
     if (!this.#node || now() - this.#node.probedAt > STATUS_LASTS_MS) void this.#search();
-    while (!this.#node && (this.#searching || this.#nodes.some((node) => node.probing))) await this.#moved.wait(HEAD_START_MS);
+    const interruptions = this.#interruptions;
+    while (!this.#node && (this.#searching || this.#nodes.some((node) => node.probing))) {
+      await this.#moved.wait(HEAD_START_MS);
+      if (interruptions !== this.#interruptions) break;
+    }
     if (this.#node) return this.#node;
     this.breaker.suspect();
     throw this.#diagnosis();
@@ -143,6 +200,7 @@ export class Link {
   #diagnosis(): Error {
     const denied = this.#nodes.find((node) => node.failure instanceof DeniedError)?.failure;
     if (denied && !this.#node) return denied;
+    if (!this.#config.endpoints.length) return this.unavailable(); // the addresses come from a table, which may be old
     if (!this.#nodes.every((node) => isMismatch(node.failure))) return this.unavailable();
     return new ConfigError(`check the endpoints and the certificates: ${this.#failures()}`);
   }
@@ -162,7 +220,7 @@ export class Link {
 
   /** Asks the current node whether it leads, and all others unless it says so at once. Requests go on meanwhile. */
   async #search(): Promise<void> {
-    if (this.#searching) return;
+    if (this.#searching || !this.#nodes.length) return;
     const began = now();
     this.#searching = true;
     void this.#probe(this.#node ?? this.#nodes[0]!);
@@ -177,9 +235,14 @@ export class Link {
     node.probedAt = now();
     try {
       const { status } = await node.post(this.#exchange(node, { method: "ClusterService/GetStatus", body: {}, timeoutMs: RPC_TIMEOUT_MS }));
-      const { cluster } = this.#config;
+      const { cluster } = this;
       if (cluster && cluster !== status.cluster) throw new ConfigError(`the node belongs to cluster ${status.cluster}, not to ${cluster}`);
+      if (status.federation) {
+        this.cluster = status.cluster; // the endpoints may belong to several clusters, and the first one that answers counts
+        this.federated = true;
+      }
       await this.#learn(node, status);
+      if (this.federated) this.listener.refresh(this);
     } catch (error) {
       node.failure = error as Error;
       // A principal beyond its quota may still send heartbeats and releases.
@@ -195,8 +258,8 @@ export class Link {
     const before = this.epoch;
     if (status.quorum) [this.answeredAt, this.epoch] = [now(), `${status.clusterId}/${status.epoch}`];
     if (this.#node && before && before !== this.epoch) this.#move(node); // watches may be waiting for a position of the old epoch
-    const { endpoints, onlyEndpoints } = this.#config;
-    if (status.members && !onlyEndpoints) this.#know([...endpoints, ...status.members.map((member: Json) => member.address)]);
+    const { onlyEndpoints } = this.#config;
+    if (status.members && !onlyEndpoints) this.#know([...this.#endpoints, ...status.members.map((member: Json) => member.address)]);
     for (const known of this.#nodes) known.name.prefetch();
     const leader = this.#nodes.find((known) => known.address === status.leader?.address);
     if (leader && !node.leadsIn) {

@@ -7,7 +7,6 @@ import { LeaseRequest } from "./lease.js";
 
 export class PermitRequest extends LeaseRequest {
   #queue = new Set<PermitRequest>();
-  #sent = false;
 
   protected override heardAt(): number {
     const [first = this] = this.#queue;
@@ -16,12 +15,11 @@ export class PermitRequest extends LeaseRequest {
 
   protected override async obtain(): Promise<void> {
     const queues = this.core.permitQueues;
-    const key = this.terms.waitMs ? this.terms.paths[0]! : ""; // requests that do not wait share one queue
+    const key = this.terms.waitMs ? this.terms.paths[0]! : this.target.choose(); // the tries at one cluster share a queue
     this.#queue = queues.get(key) ?? this.#queue;
     queues.set(key, this.#queue.add(this));
     try {
       await this.#awaitTurn();
-      this.#sent = this.wanted();
       await super.obtain();
       if (this.wanted()) this.heard = now();
     } finally {
@@ -32,10 +30,6 @@ export class PermitRequest extends LeaseRequest {
         next.holding.changed.notify();
       }
     }
-  }
-
-  protected override async giveBack(): Promise<boolean> {
-    return !this.#sent || super.giveBack();
   }
 
   async #awaitTurn(): Promise<void> {

@@ -45,9 +45,11 @@ export async function getValue(link: Link, path: string, wanted: Wanted): Promis
   return valueOf(locks.find((lock: Json) => lock.path === path));
 }
 
-export async function setValue(session: Session, body: Json, wanted: Wanted): Promise<bigint> {
+/** wantedHere counts only until the write is sent. After that, it must stay with its cluster, or it could take effect twice. */
+export async function setValue(session: Session, body: Json, wanted: Wanted, wantedHere = wanted): Promise<bigint> {
   session.writing++;
   try {
+    await session.untilOpen(wantedHere);
     return BigInt((await session.send("LockService/SetValue", body, wanted)).valueSet.version ?? 0);
   } finally {
     session.writing--;

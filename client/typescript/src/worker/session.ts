@@ -68,6 +68,14 @@ export class Session {
     void this.#run(label);
   }
 
+  /** Returns when the session is open or over. It throws an UnavailableError once that is no longer wanted. */
+  async untilOpen(wanted: Wanted): Promise<void> {
+    while (!this.over && !this.#header) {
+      if (!wanted()) throw this.link.unavailable();
+      await this.#changed.wait(TICK_MS);
+    }
+  }
+
   /**
    * Has a request take effect at most once. It throws an UnavailableError if the session is over, or if the answer is no longer
    * wanted. A later request then cancels this one.
@@ -116,7 +124,7 @@ export class Session {
   async end(): Promise<void> {
     const header = { sequence: this.#sequence + 1, acknowledgedThrough: this.#sequence };
     this.#expire();
-    if (this.#header) await this.link.call("SessionService/EndSession", { header }, always, this.#header).catch(() => {});
+    if (this.#header) await this.link.call("SessionService/EndSession", { header }, () => !this.link.removed, this.#header).catch(() => {});
   }
 
   /** Urgent requests free something, and do not wait behind the others. */

@@ -5,15 +5,16 @@ import type { LockEvent } from "../types.js";
 import { errorFor, type Json } from "./http.js";
 import type { Link } from "./link.js";
 import { valueOf } from "./reads.js";
+import { Table } from "./routes.js";
 import { word } from "./session.js";
-import { Signal } from "./signal.js";
+import type { Signal } from "./signal.js";
 
 const CONFIRM_MS = 3000; // the link checks the epoch after a shorter silence
 const REOPEN_AFTER_MS = 6000;
 const MAX_BUFFER = 4096;
 const REFUSALS: Record<string, string> = { invalid: "invalid_argument", forbidden: "permission_denied", quota: "resource_exhausted" };
 
-function eventOf(kind: string, of: Json): LockEvent {
+export function eventOf(kind: string, of: Json): LockEvent {
   return { kind, path: of.path ?? "", token: BigInt(of.token ?? of.holders?.[0].token ?? 0), value: valueOf(of), reason: word(of.reason) };
 }
 
@@ -21,7 +22,7 @@ function eventOf(kind: string, of: Json): LockEvent {
 const packed = ({ index = 0, n = 0 }: Json = {}) => (BigInt(index) << 32n) | BigInt(n);
 const unpacked = (position: bigint) => ({ index: String(position >> 32n), n: Number(BigInt.asUintN(32, position)) });
 
-/** The worker's part of one watch. With a full buffer it leaves its subscription, so a slow program delays nobody. */
+/** One watch at one cluster. With a full buffer it leaves its subscription, so a slow program delays nobody. */
 export class Reader {
   readonly scope: string;
   subscription?: Subscription;
@@ -29,42 +30,32 @@ export class Reader {
   after = 0n;
   epoch = "";
   error?: unknown;
-  readonly #changed = new Signal();
-  readonly #events: LockEvent[] = [];
-  #closed = false;
+  /** It comes before the events. It has a table if other clusters may have a part of the scope. */
+  listing?: { locks: LockEvent[]; table?: Table };
+  readonly events: LockEvent[] = [];
 
   constructor(
     readonly topics: Topics,
     readonly path: string,
     readonly recursive: boolean,
+    readonly changed: Signal,
   ) {
     this.scope = `${recursive} ${path}`;
   }
 
-  /** Returns the next events, or none once the reader is closed. */
-  async next(): Promise<LockEvent[]> {
-    while (!this.#events.length && !this.#closed) {
-      if (this.error) throw this.error;
-      if (!this.subscription) this.topics.subscribe(this);
-      await this.#changed.wait();
-    }
-    return this.#events.splice(0);
-  }
-
-  close(): void {
-    this.#closed = true;
-    this.leave();
+  resume(): void {
+    if (!this.subscription && !this.listing) this.topics.subscribe(this);
   }
 
   leave(): void {
     this.subscription?.remove(this);
-    this.#changed.notify();
+    this.changed.notify();
   }
 
   put(events: LockEvent[]): void {
-    for (const event of events) this.#events.push(event);
-    if (this.#events.length >= MAX_BUFFER) this.leave();
-    this.#changed.notify();
+    for (const event of events) this.events.push(event);
+    if (this.events.length >= MAX_BUFFER) this.leave();
+    this.changed.notify();
   }
 }
 
@@ -179,7 +170,7 @@ class Subscription {
       if (this.after && this.epoch !== link.epoch) return; // positions mean nothing after a restore
       if (frame.ended) return this.#end(frame.ended);
       for (const lock of frame.listing?.locks ?? []) if (listed.at(-1)?.path !== lock.path) listed.push(eventOf("listed", lock));
-      if (frame.listing && !frame.listing.more) this.#list(listed.splice(0), packed(frame.listing.info.position));
+      if (frame.listing && !frame.listing.more) this.#list(listed.splice(0), frame.listing.info);
       if (frame.events) this.#distribute(frame.events.events ?? [], packed(frame.events.through));
       if (frame.confirmed) this.#report("confirmed");
     }
@@ -190,14 +181,17 @@ class Subscription {
     for (const reader of this.readers) reader.put([eventOf(kind, { path: this.#request.prefix })]);
   }
 
-  #list(listed: LockEvent[], at: bigint): void {
-    const path = this.#request.prefix;
+  #list(locks: LockEvent[], info: Json): void {
+    const at = packed(info.position);
+    const listing = { locks, table: info.routes && new Table(info.routes) };
     this.after = at;
     this.epoch = this.topics.link.epoch;
     for (const reader of this.readers) {
       reader.after = at;
       reader.epoch = this.epoch;
-      reader.put([eventOf("reset", { path }), ...listed, eventOf("current", { path })]);
+      reader.listing = listing;
+      reader.events.length = 0; // only reports about the connection
+      reader.changed.notify();
     }
     if (this.readers.size) this.topics.merge(this);
   }

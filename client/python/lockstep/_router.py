@@ -1,0 +1,178 @@
+"""Decides which cluster gets a request. Without a federation, that is always the configured one, and nothing here sends anything."""
+
+from __future__ import annotations
+
+import dataclasses
+import logging
+import math
+import random
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import TypeVar
+
+from ._clock import now
+from ._config import Config
+from ._errors import Error, Unavailable
+from ._link import RPC_TIMEOUT, Link
+from ._loop import Loop, Signal, sleep
+from ._routes import Scope, Table, place_of, places_in
+from ._tls import Certificates
+
+T = TypeVar("T")
+Wanted = Callable[[], bool]
+
+MOVES = ("moved", "moving")
+"""After these refusals, a request has had no effect, and is made again."""
+_TABLE_LASTS = 60.0
+_ASK_AROUND_EVERY = 1.0
+_ASK_AROUND_IN_OUTAGE_EVERY = 10.0
+_CLUSTERS_ASKED = 3
+_PAUSE_STEP = 0.03
+_MAX_PAUSE = 0.5
+_REMOVED = 2
+
+_random = random.Random()
+
+
+class Router:
+    """Keeps the table, and a link for each cluster, which connects at its first use. Only `link_for` is for other threads."""
+
+    def __init__(
+        self, loop: Loop, config: Config, certificates: Certificates, log: Callable[[int, str], None], on_change: Callable[[], None]
+    ) -> None:
+        self._loop, self._config, self._on_change = loop, config, on_change
+        self._new_link: Callable[[Config], Link] = lambda config: Link(loop, config, certificates, log, self._refresh, self.ask_around)
+        self.home = self._new_link(config)
+        self.table: Table | None = None
+        self._links: dict[str, Link] = {}
+        self._fetching: dict[Link, tuple[Signal, list[Table]]] = {}
+        self._fetched_at = self._asked_around_at = -math.inf
+
+    def link_for(self, path: str) -> Link:
+        table = self.table
+        return self._links[table.at(place_of(path)).cluster] if table else self.home
+
+    def links_for(self, scope: Scope) -> set[Link]:
+        table = self.table
+        return {self._links[table.at(place).cluster] for place in places_in(scope, [table])} if table else {self.home}
+
+    def links(self) -> list[Link]:
+        return [link for link in self._links.values() if not link.removed] or [self.home]
+
+    async def fetch(self, link: Link, *, replace: bool = False) -> bool:
+        """Offers the table of a cluster, and returns whether it has got one. Concurrent calls share a request."""
+        if link in self._fetching:
+            done, tables = self._fetching[link]
+            await done.wait()
+        else:
+            done, tables = self._fetching[link] = Signal(), []
+            end = now() + RPC_TIMEOUT
+            with suppress(Error):
+                answer = await link.call("ClusterService/GetRoutes", {"consistency": {"staleNs": -1}}, lambda: now() < end)
+                if "table" in answer["routes"]:
+                    tables.append(Table(answer["routes"]["table"]))
+            del self._fetching[link]
+            done.notify()
+        for table in tables:
+            self._fetched_at = now()
+            self.offer(table, replace=replace)
+        return bool(tables)
+
+    def offer(self, table: Table, *, replace: bool = False) -> None:
+        """Takes a table if it has news. Tables cannot be merged, because they lack what the principal may not read."""
+        old = self.table
+        if table is old or (old and old.confirmed and not (table.confirmed and (replace or table.has_news_for(old)))):
+            return
+        if not old:
+            self._links[table.cluster] = self.home
+        for name, cluster in table.clusters.items():
+            if name not in self._links:
+                self._links[name] = self._new_link(dataclasses.replace(self._config, endpoints=(), cluster=name))
+            self._links[name].join(name, cluster.get("addresses", ()))
+            self._links[name].removed = cluster.get("stage", 0) % 3 == _REMOVED
+        self.table = table
+        if old and table.has_news_for(old):
+            for link in self._links.values():
+                link.interrupt_if_silent()
+            self._on_change()
+
+    def ask_around(self, failing: Link) -> None:
+        """Asks other clusters whether one that does not serve its ranges still has them."""
+        if now() - self._asked_around_at < (_ASK_AROUND_IN_OUTAGE_EVERY if failing.breaker.is_open else _ASK_AROUND_EVERY):
+            return
+        self._asked_around_at = now()
+        others = [link for link in self.links() if link is not failing]
+        for link in sorted(others, key=lambda link: (link.breaker.is_suspicious, _random.random()))[:_CLUSTERS_ASKED]:
+            self._loop.spawn(self.fetch(link))
+
+    def _refresh(self, link: Link) -> None:
+        """The client must know of the other clusters before this one fails."""
+        if now() - self._fetched_at > _TABLE_LASTS:
+            self._loop.spawn(self.fetch(link))
+
+
+class Target:
+    """The cluster to which one call goes. Other threads may call `unavailable`."""
+
+    def __init__(self, router: Router, path: str) -> None:
+        self._router, self._path = router, path
+        self.link = router.link_for(path)
+        self.refusal: Error | None = None
+        """Why the call has had to pause, if it has."""
+        self._redirected = False
+        self._pauses = 0
+
+    def choose(self) -> Link:
+        self.link = self._router.link_for(self._path)
+        return self.link
+
+    def is_outdated(self) -> bool:
+        return self._router.link_for(self._path) is not self.link
+
+    def unavailable(self) -> Unavailable:
+        refusal = self.refusal
+        if not refusal or self.link.breaker.is_suspicious:
+            return Unavailable(self.link.describe())
+        if refusal.reason == "moving":
+            return Unavailable(str(refusal), "moving")
+        return Unavailable("no cluster serves the path at the moment: if that lasts, run `lockstep routes sync`", "moving")
+
+    async def redirect(self, refusal: Error) -> None:
+        """Returns when the call should be made again. At the end of a move, two clusters name each other for a moment."""
+        again = self._redirected
+        self._redirected = refusal.reason == "moved"
+        if refusal.reason == "moved":
+            self.link.log(logging.DEBUG, f"{self._path} has moved: {refusal}")
+            if not self.is_outdated():
+                await self._router.fetch(self.link, replace=True)
+            if self.is_outdated() and not again:
+                return
+        self.refusal = refusal
+        self._pauses += 1
+        if self._pauses > 2:  # the cluster may have lost its table
+            self._router.ask_around(self.link)
+        await pause(self._pauses)
+
+    async def call(self, request: Callable[[Link, Wanted], Awaitable[T]], wanted: Wanted) -> T:
+        """Follows the path through moves. A request that gives up because of its second argument must have had no effect."""
+        left = False
+
+        def wanted_here() -> bool:
+            nonlocal left
+            left = self.is_outdated()
+            return wanted() and not left
+
+        while wanted():
+            left = False
+            try:
+                return await request(self.choose(), wanted_here)
+            except Error as error:
+                if error.reason in MOVES:
+                    await self.redirect(error)
+                elif not left:
+                    raise
+        raise self.unavailable()
+
+
+async def pause(tries: int) -> None:
+    await sleep(min(_PAUSE_STEP * tries, _MAX_PAUSE) * _random.uniform(0.5, 1))

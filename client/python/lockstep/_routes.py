@@ -1,0 +1,72 @@
+"""Which cluster of a federation owns a path. engine/routes is the reference."""
+
+from __future__ import annotations
+
+from binascii import crc_hqx
+from bisect import bisect_right
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from ._http import Json
+
+Scope = tuple[str, bool]
+"""A path, and whether the locks below it count."""
+Place = tuple[str, int]
+"""A namespace or "/", and a slot."""
+
+
+class Route(NamedTuple):
+    cluster: str
+    number: int
+
+
+def place_of(path: str) -> Place:
+    namespace, _, rest = path[1:].partition("/")
+    key = rest.partition("/")[0]
+    tag, closed, _ = key.partition("{")[2].partition("}")
+    return "/" + namespace, crc_hqx((tag if tag and closed else key).encode(), 0) % 16384 // 64
+
+
+class Table:
+    """What one cluster knows: the truth about its own ranges, and a hint about the others. It never changes."""
+
+    def __init__(self, message: Json) -> None:
+        self.cluster: str = message["cluster"]
+        self.confirmed: bool = message.get("confirmed", False)
+        self.clusters: dict[str, Json] = {cluster["name"]: cluster for cluster in message["clusters"]}
+        self.first_slots: dict[str, list[int]] = {}
+        self._routes: dict[Place, Route] = {}
+        for route in message.get("routes", ()):
+            prefix, first = route["range"]["prefix"], route["range"].get("first", 0)
+            self.first_slots.setdefault(prefix, []).append(first)
+            self._routes[prefix, first] = Route(route["cluster"], int(route.get("number", 0)))
+
+    def at(self, place: Place) -> Route:
+        prefix, slot = place
+        if firsts := self.first_slots.get(prefix):
+            return self._routes[prefix, firsts[bisect_right(firsts, slot) - 1]]
+        return self._routes.get(("/", 0), Route(self.cluster, 0))
+
+    def serves(self, place: Place) -> bool:
+        return self.confirmed and self.at(place).cluster == self.cluster
+
+    def has_news_for(self, old: Table) -> bool:
+        for name, cluster in self.clusters.items():
+            if any(int(cluster.get(count, 0)) > int(old.clusters.get(name, {}).get(count, 0)) for count in ("epoch", "stage", "revision")):
+                return True
+        return any(self.at(place).number > old.at(place).number for place in places_in(("/", True), [self, old]))
+
+
+def places_in(scope: Scope, tables: Sequence[Table]) -> set[Place]:
+    """Returns one place for each part of a scope that the tables tell apart."""
+    path, recursive = scope
+    found = {place_of(path)}
+    for table in tables if recursive else ():
+        found.update((prefix, first) for prefix, firsts in table.first_slots.items() if path in ("/", prefix) for first in firsts)
+    return found
+
+
+def is_covered(scope: Scope, tables: Sequence[Table | None]) -> bool:
+    """Reports whether the listings with these tables have each path of a scope exactly once. One without a table has all."""
+    places = places_in(scope, [table for table in tables if table])
+    return all(sum(not table or table.serves(place) for table in tables) == 1 for place in places)

@@ -1,0 +1,169 @@
+// Decides which cluster gets a request. Without a federation, that is always the configured one, and nothing here sends anything.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { now } from "../clock.js";
+import { type LockstepError, UnavailableError } from "../errors.js";
+import type { Config } from "../types.js";
+import { Link, type Listener, reasonOf, RPC_TIMEOUT_MS, type Wanted } from "./link.js";
+import { placeOf, placesIn, type Scope, Table } from "./routes.js";
+
+const TABLE_LASTS_MS = 60_000;
+const ASK_AROUND_EVERY_MS = 1000;
+const ASK_AROUND_IN_OUTAGE_EVERY_MS = 10_000;
+const CLUSTERS_ASKED = 3;
+const PAUSE_STEP_MS = 30;
+const MAX_PAUSE_MS = 500;
+const REMOVED = 2;
+
+/** After such a refusal, a request has had no effect, and is made again. */
+export const isMove = (error: unknown): error is LockstepError => ["moved", "moving"].includes(reasonOf(error));
+
+export const pause = (tries: number) => sleep(Math.min(PAUSE_STEP_MS * tries, MAX_PAUSE_MS) * (0.5 + Math.random() / 2));
+
+/** Keeps the table, and a link for each cluster, which connects at its first use. */
+export class Router implements Listener {
+  readonly home: Link;
+  table?: Table;
+  readonly #links = new Map<string, Link>();
+  readonly #fetching = new Map<Link, Promise<Table | undefined>>();
+  #fetchedAt = -Infinity;
+  #askedAroundAt = -Infinity;
+
+  constructor(
+    readonly config: Config,
+    log: Link["log"],
+    readonly onChange: () => void,
+  ) {
+    this.home = new Link(config, log, this);
+  }
+
+  linkFor(path: string): Link {
+    return this.table ? this.#links.get(this.table.at(placeOf(path)).cluster)! : this.home;
+  }
+
+  linksFor(scope: Scope): Set<Link> {
+    const { table } = this;
+    return new Set(table ? placesIn(scope, [table]).map((place) => this.#links.get(table.at(place).cluster)!) : [this.home]);
+  }
+
+  links(): Link[] {
+    const present = [...this.#links.values()].filter((link) => !link.removed);
+    return present.length ? present : [this.home];
+  }
+
+  close(): void {
+    for (const link of [this.home, ...this.#links.values()]) link.close();
+  }
+
+  /** Offers the table of a cluster, and returns whether it has got one. Concurrent calls share a request. */
+  async fetch(link: Link, { replace = false } = {}): Promise<boolean> {
+    if (!this.#fetching.has(link)) this.#fetching.set(link, this.#read(link));
+    const table = await this.#fetching.get(link);
+    if (!table) return false;
+    this.#fetchedAt = now();
+    this.offer(table, { replace });
+    return true;
+  }
+
+  /** Takes a table if it has news. Tables cannot be merged, because they lack what the principal may not read. */
+  offer(table: Table, { replace = false } = {}): void {
+    const old = this.table;
+    if (table === old || (old?.confirmed && !(table.confirmed && (replace || table.hasNewsFor(old))))) return;
+    if (!old) this.#links.set(table.cluster, this.home);
+    for (const [cluster, { addresses = [], stage = 0 }] of table.clusters) {
+      const link = this.#links.get(cluster) ?? new Link({ ...this.config, endpoints: [], cluster }, this.home.log, this);
+      this.#links.set(cluster, link);
+      link.join(cluster, addresses);
+      link.removed = stage % 3 === REMOVED;
+    }
+    this.table = table;
+    if (!old || !table.hasNewsFor(old)) return;
+    for (const link of this.#links.values()) link.interruptIfSilent();
+    this.onChange();
+  }
+
+  /** Asks other clusters whether one that does not serve its ranges still has them. */
+  askAround(failing: Link): void {
+    if (now() - this.#askedAroundAt < (failing.breaker.isOpen ? ASK_AROUND_IN_OUTAGE_EVERY_MS : ASK_AROUND_EVERY_MS)) return;
+    this.#askedAroundAt = now();
+    const others = this.links().filter((link) => link !== failing);
+    const ranked = others.map((link) => ({ link, rank: Number(link.breaker.isSuspicious) + Math.random() }));
+    for (const { link } of ranked.sort((a, b) => a.rank - b.rank).slice(0, CLUSTERS_ASKED)) void this.fetch(link);
+  }
+
+  /** The client must know of the other clusters before this one fails. */
+  refresh(link: Link): void {
+    if (now() - this.#fetchedAt > TABLE_LASTS_MS) void this.fetch(link);
+  }
+
+  async #read(link: Link): Promise<Table | undefined> {
+    const end = now() + RPC_TIMEOUT_MS;
+    const answer = await link.call("ClusterService/GetRoutes", { consistency: { staleNs: -1 } }, () => now() < end).catch(() => {});
+    this.#fetching.delete(link);
+    return answer?.routes.table && new Table(answer.routes.table);
+  }
+}
+
+/** The cluster to which one call goes. */
+export class Target {
+  link: Link;
+  /** Why the call has had to pause, if it has. */
+  refusal?: LockstepError;
+  #redirected = false;
+  #pauses = 0;
+
+  constructor(
+    readonly router: Router,
+    readonly path: string,
+  ) {
+    this.link = router.linkFor(path);
+  }
+
+  choose(): Link {
+    this.link = this.router.linkFor(this.path);
+    return this.link;
+  }
+
+  isOutdated(): boolean {
+    return this.router.linkFor(this.path) !== this.link;
+  }
+
+  unavailable(): UnavailableError {
+    if (!this.refusal || this.link.breaker.isSuspicious) return this.link.unavailable();
+    if (this.refusal.reason === "moving") return new UnavailableError(this.refusal.message, "moving");
+    return new UnavailableError("no cluster serves the path at the moment: if that lasts, run `lockstep routes sync`", "moving");
+  }
+
+  /** Returns when the call should be made again. At the end of a move, two clusters name each other for a moment. */
+  async redirect(refusal: LockstepError): Promise<void> {
+    const again = this.#redirected;
+    this.#redirected = refusal.reason === "moved";
+    if (refusal.reason === "moved") {
+      this.link.log("debug", `${this.path} has moved: ${refusal.message}`);
+      if (!this.isOutdated()) await this.router.fetch(this.link, { replace: true });
+      if (this.isOutdated() && !again) return;
+    }
+    this.refusal = refusal;
+    this.#pauses++;
+    if (this.#pauses > 2) this.router.askAround(this.link); // the cluster may have lost its table
+    await pause(this.#pauses);
+  }
+
+  /** Follows the path through moves. A request that gives up because of its second argument must have had no effect. */
+  async call<T>(request: (link: Link, wantedHere: Wanted) => Promise<T>, wanted: Wanted): Promise<T> {
+    while (wanted()) {
+      let left = false;
+      const wantedHere = () => {
+        left = this.isOutdated();
+        return wanted() && !left;
+      };
+      try {
+        return await request(this.choose(), wantedHere);
+      } catch (error) {
+        if (isMove(error)) await this.redirect(error);
+        else if (!left) throw error;
+      }
+    }
+    throw this.unavailable();
+  }
+}
