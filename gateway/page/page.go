@@ -76,7 +76,7 @@ func acceptsGzip(r *http.Request) bool {
 // Calls reports whether the page uses the method with this URL path.
 func Calls(path string) bool {
 	switch strings.TrimPrefix(path, "/lockstep.v1.") {
-	case "ClusterService/GetACL", "ClusterService/GetCluster", "ClusterService/ListMembers",
+	case "ClusterService/GetACL", "ClusterService/GetCluster", "ClusterService/GetRoutes", "ClusterService/ListMembers",
 		"LockService/Explain", "LockService/GetWaitGraph", "LockService/ListDeadlocks", "LockService/ListHistory", "LockService/ListLocks",
 		"LockService/Revoke", "LockService/Watch",
 		"SessionService/EndSession", "SessionService/ListSessions", "SessionService/OpenSession":

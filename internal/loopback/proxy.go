@@ -32,8 +32,8 @@ type Cluster struct {
 	Credentials func() (*certs.Credentials, error)
 }
 
-// Proxy returns a handler that passes each request to a node.
-func Proxy(to Cluster) http.Handler {
+// proxy returns a handler that passes each request to a node of one cluster.
+func (f *federation) proxy(to Cluster) http.Handler {
 	d := &dialer{Cluster: to}
 	return &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
@@ -44,13 +44,18 @@ func Proxy(to Cluster) http.Handler {
 			if origins := r.In.Header["Origin"]; origins != nil { // the node judges it, even if the header Connection names it
 				r.Out.Header["Origin"] = origins
 			}
+			if r.In.URL.Path == routesPath { // inspect reads the answer
+				r.Out.Header.Del("Accept-Encoding")
+			}
 		},
+		ModifyResponse: f.inspect,
 		Transport: &http.Transport{
 			ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{SendPingTimeout: 2 * time.Second, PingTimeout: 3 * time.Second},
 			IdleConnTimeout: 5 * time.Second, DialTLSContext: d.dial,
 		},
 		ErrorLog: log.New(io.Discard, "", 0),
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
+			f.announce(w.Header())
 			refuse(w, r, connect.CodeUnavailable, "unknown_outcome", fmt.Errorf("no node answered: retry the request (%w)", err))
 		},
 	}

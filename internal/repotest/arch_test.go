@@ -106,7 +106,7 @@ var rules = []rule{
 		"a gateway translates for Handle, and reaches neither the log nor a socket",
 	},
 	{"gateway/page", []string{}, "the page reaches a cluster through the public API alone"},
-	{"internal/loopback", []string{"gateway/page", "transport/certs"}, "it passes requests on, and does not read them"},
+	{"internal/loopback", []string{"gateway/page", "transport/certs", "api/...", "engine/routes"}, "it relays, and reads only routes"},
 	{"docs/examples", []string{"client", "client/cache"}, "examples import what users import"},
 	{"gateway/redis/lua", []string{}, "a script reaches nothing but the host that is handed in"},
 	{"docs", []string{}, "it turns text into text"},

@@ -1,4 +1,6 @@
 // The page's only contact with the cluster: the public HTTP API, at addresses relative to the page.
+import { createContext } from "preact";
+import { useContext } from "preact/hooks";
 import { isPassword, randomSecret, secret } from "./credentials";
 import { Store } from "./store";
 import type * as v1 from "./v1";
@@ -16,6 +18,7 @@ interface Reads {
 interface Methods extends Reads {
   "LockService/ListHistory": [v1.ListHistoryJson, v1.ListHistoryResponseJson];
   "ClusterService/GetCluster": [v1.GetClusterJson, v1.GetClusterResponseJson];
+  "ClusterService/GetRoutes": [v1.GetRoutesJson, v1.GetRoutesResponseJson];
   "ClusterService/ListMembers": [v1.ListMembersJson, v1.ListMembersResponseJson];
 }
 
@@ -34,7 +37,7 @@ export class Failure extends Error {
 
   /** transient reports whether the same request may succeed soon. */
   get transient(): boolean {
-    return this.code === "unavailable" || this.code === "resource_exhausted";
+    return this.code === "unavailable" || this.code === "resource_exhausted" || this.reason === "moved";
   }
 }
 
@@ -52,52 +55,6 @@ export function asFailure(error: unknown): Failure {
 
 export const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-async function post(method: string, body: BodyInit, headers: Record<string, string>, signal = AbortSignal.timeout(timeout)) {
-  const response = await fetch(`./lockstep.v1.${method}`, {
-    method: "POST",
-    headers: { "Content-Type": "application/json", ...(secret.value && { Authorization: `Bearer ${secret.value}` }), ...headers },
-    body,
-    signal,
-  });
-  if (response.ok) {
-    return response;
-  }
-  const reason = response.headers.get("Lockstep-Reason");
-  if (!reason) {
-    throw new Failure("unavailable", "", `a proxy answers with the status ${response.status}`);
-  }
-  const { code, message } = await response.json();
-  throw new Failure(code, reason, message);
-}
-
-export async function call<M extends keyof Methods>(method: M, request: Methods[M][0]): Promise<Methods[M][1]> {
-  return (await post(method, JSON.stringify(request), {})).json();
-}
-
-/** check throws unless the secret is valid. */
-export async function check(candidate: string): Promise<void> {
-  await post("ClusterService/GetCluster", "{}", { Authorization: `Bearer ${candidate}` });
-}
-
-/** stale is true while no leader answers. Reads then return whatever the node has. */
-export const stale = new Store(false);
-
-/** read returns the current state if the cluster has a quorum, and otherwise the last one that the node knows. */
-export async function read<M extends keyof Reads>(method: M, request: Methods[M][0]): Promise<Methods[M][1]> {
-  if (!stale.value) {
-    try {
-      return await call(method, request);
-    } catch (error) {
-      const failure = asFailure(error);
-      if (failure.code !== "unavailable" || failure.reason === "busy") {
-        throw failure;
-      }
-      stale.set(true);
-    }
-  }
-  return call(method, { ...request, consistency: { staleNs: "-1" } });
-}
-
 /** inTurn runs a slow request in one tab at a time. A browser has only six HTTP/1.1 connections to a host, for all its tabs. */
 export const inTurn = (name: string, task: () => Promise<unknown>) =>
   navigator.locks?.request(`${name} ${location.pathname}`, task) ?? task();
@@ -105,43 +62,6 @@ export const inTurn = (name: string, task: () => Promise<unknown>) =>
 /** othersWait reports whether another tab waits for its turn. */
 export async function othersWait(name: string): Promise<boolean> {
   return (await navigator.locks?.query())?.pending?.some((request) => request.name === `${name} ${location.pathname}`) ?? false;
-}
-
-/** probe finds out whether a leader answers again. If none does, the node hangs up, so that a proxy tries another node. */
-export async function probe(): Promise<void> {
-  if (stale.value) {
-    await inTurn("probe", () => call("ClusterService/ListMembers", {}));
-    stale.set(false);
-  }
-}
-
-/** persist repeats an idempotent request through an election. */
-async function persist(method: string, request: object, headers: Record<string, string>): Promise<Response> {
-  const deadline = performance.now() + timeout;
-  for (;;) {
-    try {
-      return await post(method, JSON.stringify(request), headers);
-    } catch (error) {
-      if (asFailure(error).code !== "unavailable" || performance.now() > deadline) {
-        throw error;
-      }
-      await sleep(500);
-    }
-  }
-}
-
-/** revoke revokes one grant, and reports whether it has ended already. The token keeps it from hitting a later holder. */
-export async function revoke(request: v1.RevokeJson): Promise<boolean> {
-  const opening: v1.OpenSessionJson = { secret: randomSecret(), ttlNs: String(30e9), graceNs: String(5e9), label: "the page" };
-  const opened = await persist("SessionService/OpenSession", opening, {});
-  const session = { "Lockstep-Session": opened.headers.get("Lockstep-Session") ?? "" };
-  try {
-    const response = await persist("LockService/Revoke", { ...request, header: { sequence: 1 } }, session);
-    const { revoked }: v1.RevokeResponseJson = await response.json();
-    return !revoked?.number;
-  } finally {
-    persist("SessionService/EndSession", { header: { sequence: 2 } }, session).catch(() => {}); // otherwise it expires
-  }
 }
 
 // A message of a stream has a byte of flags and four bytes of length (https://connectrpc.com/docs/protocol#streaming-request).
@@ -155,33 +75,158 @@ function concat(first: Uint8Array, second: Uint8Array): Uint8Array<ArrayBuffer> 
   return both;
 }
 
-/** watch yields the frames of a watch until it ends, or until the signal aborts it. */
-export async function* watch(request: v1.StartWatchJson, signal: AbortSignal): AsyncGenerator<v1.WatchFrameJson> {
-  const body = concat(new Uint8Array(envelopeBytes), new TextEncoder().encode(JSON.stringify(request)));
-  new DataView(body.buffer).setUint32(1, body.length - envelopeBytes);
-  const response = await post("LockService/Watch", body, { "Content-Type": "application/connect+json" }, signal);
-  const reader = response.body!.getReader();
-  let buffer = new Uint8Array();
+/** reachable lists the clusters of a federation to which the page's server relays (see loopback.Proxy). A node relays to none. */
+export const reachable = new Store("");
 
-  async function take(length: number): Promise<Uint8Array> {
-    while (buffer.length < length) {
-      const { value } = await reader.read();
-      if (!value) {
-        throw new Failure("unavailable", "", "the connection has ended");
-      }
-      buffer = concat(buffer, value);
-    }
-    const taken = buffer.slice(0, length);
-    buffer = buffer.subarray(length);
-    return taken;
+/** Api sends requests to one cluster. */
+export class Api {
+  /** stale is true while no leader answers. Reads then return whatever the node has. */
+  readonly stale = new Store(false);
+
+  /** The name is empty for the page's own cluster. */
+  constructor(private readonly name: string) {}
+
+  /** cluster is the name for addresses, or empty if the page reaches only one cluster. */
+  get cluster(): string {
+    return this.name || decodeURIComponent(reachable.value.split(",")[0]);
   }
 
-  for (;;) {
-    const envelope = await take(envelopeBytes);
-    const message = JSON.parse(new TextDecoder().decode(await take(new DataView(envelope.buffer).getUint32(1))));
-    if (envelope[0] & endOfStream) {
-      throw new Failure(message.error?.code ?? "unavailable", "", message.error?.message ?? "the watch has ended");
+  async status(): Promise<v1.ClusterJson | undefined> {
+    const { cluster } = await this.call("ClusterService/GetCluster", {});
+    if (this.name && cluster?.name !== this.name) {
+      throw new Failure("unavailable", "", `its address belongs to cluster ${cluster?.name} now`);
     }
-    yield message;
+    return cluster;
+  }
+
+  private async post(method: string, body: BodyInit, headers: Record<string, string>, signal = AbortSignal.timeout(timeout)) {
+    const response = await fetch(`./lockstep.v1.${method}`, {
+      method: "POST",
+      headers: {
+        "Content-Type": "application/json",
+        ...(secret.value && { Authorization: `Bearer ${secret.value}` }),
+        ...(this.name && { "Lockstep-Cluster": encodeURIComponent(this.name) }),
+        ...headers,
+      },
+      body,
+      signal,
+    });
+    reachable.set(response.headers.get("Lockstep-Clusters") ?? reachable.value);
+    if (response.ok) {
+      return response;
+    }
+    const reason = response.headers.get("Lockstep-Reason");
+    if (!reason) {
+      throw new Failure("unavailable", "", `a proxy answers with the status ${response.status}`);
+    }
+    const { code, message } = await response.json();
+    throw new Failure(code, reason, message);
+  }
+
+  async call<M extends keyof Methods>(method: M, request: Methods[M][0]): Promise<Methods[M][1]> {
+    return (await this.post(method, JSON.stringify(request), {})).json();
+  }
+
+  /** check throws unless the secret is valid. */
+  async check(candidate: string): Promise<void> {
+    await this.post("ClusterService/GetCluster", "{}", { Authorization: `Bearer ${candidate}` });
+  }
+
+  /** read returns the current state if the cluster has a quorum, and otherwise the last one that the node knows. */
+  async read<M extends keyof Reads>(method: M, request: Methods[M][0]): Promise<Methods[M][1]> {
+    if (!this.stale.value) {
+      try {
+        return await this.call(method, request);
+      } catch (error) {
+        const failure = asFailure(error);
+        if (failure.code !== "unavailable" || failure.reason === "busy" || failure.reason === "moving") {
+          throw failure;
+        }
+        this.stale.set(true);
+      }
+    }
+    return this.call(method, { ...request, consistency: { staleNs: "-1" } });
+  }
+
+  /** probe finds out whether a leader answers again. If none does, the node hangs up, so that a proxy tries another node. */
+  async probe(): Promise<void> {
+    if (this.stale.value) {
+      await inTurn("probe", () => this.call("ClusterService/ListMembers", {}));
+      this.stale.set(false);
+    }
+  }
+
+  /** persist repeats an idempotent request through an election. */
+  private async persist(method: string, request: object, headers: Record<string, string>): Promise<Response> {
+    const deadline = performance.now() + timeout;
+    for (;;) {
+      try {
+        return await this.post(method, JSON.stringify(request), headers);
+      } catch (error) {
+        if (asFailure(error).code !== "unavailable" || performance.now() > deadline) {
+          throw error;
+        }
+        await sleep(500);
+      }
+    }
+  }
+
+  /** revoke revokes one grant, and reports whether it has ended already. The token keeps it from hitting a later holder. */
+  async revoke(request: v1.RevokeJson): Promise<boolean> {
+    const opening: v1.OpenSessionJson = { secret: randomSecret(), ttlNs: String(30e9), graceNs: String(5e9), label: "the page" };
+    const opened = await this.persist("SessionService/OpenSession", opening, {});
+    const session = { "Lockstep-Session": opened.headers.get("Lockstep-Session") ?? "" };
+    try {
+      const response = await this.persist("LockService/Revoke", { ...request, header: { sequence: 1 } }, session);
+      const { revoked }: v1.RevokeResponseJson = await response.json();
+      return !revoked?.number;
+    } finally {
+      this.persist("SessionService/EndSession", { header: { sequence: 2 } }, session).catch(() => {}); // otherwise it expires
+    }
+  }
+
+  /** watch yields the frames of a watch until it ends, or until the signal aborts it. */
+  async *watch(request: v1.StartWatchJson, signal: AbortSignal): AsyncGenerator<v1.WatchFrameJson> {
+    const body = concat(new Uint8Array(envelopeBytes), new TextEncoder().encode(JSON.stringify(request)));
+    new DataView(body.buffer).setUint32(1, body.length - envelopeBytes);
+    const response = await this.post("LockService/Watch", body, { "Content-Type": "application/connect+json" }, signal);
+    const reader = response.body!.getReader();
+    let buffer = new Uint8Array();
+
+    async function take(length: number): Promise<Uint8Array> {
+      while (buffer.length < length) {
+        const { value } = await reader.read();
+        if (!value) {
+          throw new Failure("unavailable", "", "the connection has ended");
+        }
+        buffer = concat(buffer, value);
+      }
+      const taken = buffer.slice(0, length);
+      buffer = buffer.subarray(length);
+      return taken;
+    }
+
+    for (;;) {
+      const envelope = await take(envelopeBytes);
+      const message = JSON.parse(new TextDecoder().decode(await take(new DataView(envelope.buffer).getUint32(1))));
+      if (envelope[0] & endOfStream) {
+        throw new Failure(message.error?.code ?? "unavailable", "", message.error?.message ?? "the watch has ended");
+      }
+      yield message;
+    }
   }
 }
+
+export const home = new Api("");
+const others = new Map<string, Api>();
+
+export function apiOf(name: string): Api {
+  if (!others.has(name)) {
+    others.set(name, new Api(name));
+  }
+  return others.get(name)!;
+}
+
+/** Source is the cluster that a part of the page shows. */
+export const Source = createContext(home);
+export const useApi = () => useContext(Source);

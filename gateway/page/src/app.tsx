@@ -1,25 +1,25 @@
 import type { FunctionComponent } from "preact";
 import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
-import { asFailure, call, check, probe, read } from "./api";
+import { asFailure, home } from "./api";
 import { isPassword, randomSecret, secret, setSecret } from "./credentials";
-import { counted, second, sentence } from "./format";
+import { Federation, Health, Unreached, useMembers } from "./federation";
+import { second, sentence } from "./format";
 import { Login } from "./login";
-import { Badge, Empty, Icon, Notice } from "./parts";
-import { type Polled, usePoll } from "./poll";
+import { Empty, Icon, Notice } from "./parts";
+import { usePoll } from "./poll";
 import { address, type Query, replace, route } from "./route";
-import type * as v1 from "./v1";
 import { Cluster } from "./views/cluster";
 import { Deadlocks } from "./views/deadlocks";
 import { Events } from "./views/events";
 import { Graph } from "./views/graph";
 import { Lock } from "./views/lock";
 import { Locks } from "./views/locks";
+import { Routes, Unowned } from "./views/routes";
 import { Sessions } from "./views/sessions";
 import { Stuck } from "./views/stuck";
 
 export interface ViewProps {
   query: Query;
-  cluster: Polled<v1.ClusterJson | undefined>;
 }
 
 const views: { name: string; tab?: string; View: FunctionComponent<ViewProps> }[] = [
@@ -31,12 +31,13 @@ const views: { name: string; tab?: string; View: FunctionComponent<ViewProps> }[
   { name: "sessions", tab: "Sessions", View: Sessions },
   { name: "events", tab: "Events", View: Events },
   { name: "cluster", tab: "Cluster", View: Cluster },
+  { name: "routes", tab: "Routes", View: Routes },
 ];
 
 /** redeem turns a ticket of `lockstep page` into a key (see loopback.Tickets). A used or forged ticket logs nobody out. */
 async function redeem(ticket: string): Promise<void> {
   const key = `${encodeURIComponent(ticket)}.${randomSecret()}`;
-  const failure = await check(key).catch(asFailure);
+  const failure = await home.check(key).catch(asFailure);
   if (failure?.code !== "unauthenticated") {
     setSecret(key);
   }
@@ -51,20 +52,27 @@ export function App() {
 }
 
 function Frame() {
-  const cluster = usePoll(async () => (await call("ClusterService/GetCluster", {})).cluster, 3 * second);
-  return cluster.failure?.code === "unauthenticated" ? <Login failure={cluster.failure} /> : <Page cluster={cluster} />;
+  const cluster = usePoll(() => home.status(), 3 * second);
+  return cluster.failure?.code === "unauthenticated" ? (
+    <Login failure={cluster.failure} />
+  ) : (
+    <Federation status={cluster}>
+      <Page />
+    </Federation>
+  );
 }
 
-function Page({ cluster }: Pick<ViewProps, "cluster">) {
+function Page() {
+  const members = useMembers();
+  const federated = members.length > 1 || members[0].routes?.table;
   const { view, query } = route.use();
   const main = useRef<HTMLElement>(null);
-  usePoll(probe, second);
+  usePoll(async () => (federated && members[0].status.failure) || home.probe(), second);
   useLayoutEffect(() => {
     main.current?.focus({ preventScroll: true });
     scrollTo(0, 0);
   }, [view, query.path]);
   const View = views.find((v) => v.name === view)?.View;
-  const critical = view !== "cluster" && !cluster.failure && cluster.data?.findings?.find((f) => f.critical);
   return (
     <>
       <header>
@@ -73,7 +81,14 @@ function Page({ cluster }: Pick<ViewProps, "cluster">) {
             <Icon name="lock" /> Lockstep
           </a>
           <a class="health" href={address("cluster")}>
-            {cluster.data?.name} <Health cluster={cluster} />
+            {members.map(
+              ({ name, api, status }) =>
+                api && (
+                  <span key={name}>
+                    {name} <Health status={status} />
+                  </span>
+                ),
+            )}
           </a>
           <Search />
           <Account />
@@ -81,7 +96,8 @@ function Page({ cluster }: Pick<ViewProps, "cluster">) {
         <nav>
           {views.map(
             (v) =>
-              v.tab && (
+              v.tab &&
+              (v.name !== "routes" || federated) && (
                 <a href={address(v.name)} aria-current={v.name === view && "page"}>
                   {v.tab}
                 </a>
@@ -90,27 +106,32 @@ function Page({ cluster }: Pick<ViewProps, "cluster">) {
         </nav>
       </header>
       <main ref={main} tabIndex={-1}>
-        {critical && (
-          <Notice tone="bad">
-            {sentence(critical.what)} <a href={address("cluster")}>What to do</a>
-          </Notice>
-        )}
-        {View ? (
-          <View key={query.path} query={query} cluster={cluster} />
-        ) : (
-          <Empty title="This address has no view">Choose one above.</Empty>
-        )}
+        <Unreached />
+        <Unowned />
+        {view !== "cluster" && <Critical />}
+        {View ? <View key={query.path} query={query} /> : <Empty title="This address has no view">Choose one above.</Empty>}
       </main>
     </>
   );
 }
 
-function Health({ cluster: { data, failure } }: Pick<ViewProps, "cluster">) {
-  if (failure) return <Badge tone="bad">no answer</Badge>;
-  if (!data) return <Badge>connecting</Badge>;
-  if (!data.leader) return <Badge tone="bad">no quorum</Badge>;
-  if (!data.findings) return <Badge tone="good">nodes healthy</Badge>;
-  return <Badge tone={data.findings[0].critical ? "bad" : "warn"}>{counted(data.findings.length, "problem")}</Badge>;
+function Critical() {
+  const members = useMembers();
+  return (
+    <>
+      {members.map(({ name, status }) => {
+        const critical = !status.failure && status.data?.findings?.find((f) => f.critical);
+        return (
+          critical && (
+            <Notice key={name} tone="bad">
+              {members.length > 1 && <strong>Cluster {name}: </strong>}
+              {sentence(critical.what)} <a href={address("cluster")}>What to do</a>
+            </Notice>
+          )
+        );
+      })}
+    </>
+  );
 }
 
 function Search() {
@@ -159,7 +180,7 @@ function toggleTheme(): void {
 }
 
 function Account() {
-  const acl = usePoll(() => read("ClusterService/GetACL", {}), 60 * second).data?.acl;
+  const acl = usePoll(() => home.read("ClusterService/GetACL", {}), 60 * second).data?.acl;
   return (
     <div class="account">
       {acl && (

@@ -1,4 +1,4 @@
-import { asFailure, Failure, inTurn, othersWait, sleep, watch } from "./api";
+import { type Api, asFailure, Failure, inTurn, othersWait, sleep } from "./api";
 import { second } from "./format";
 import { whenVisible } from "./poll";
 import type * as v1 from "./v1";
@@ -25,7 +25,10 @@ export class Feed {
   private after?: v1.PositionJson;
   private closed = false;
 
-  constructor(private readonly prefix: string) {}
+  constructor(
+    private readonly api: Api,
+    private readonly prefix: string,
+  ) {}
 
   /** run returns after close, or after a failure that repeating cannot mend. */
   async run(): Promise<void> {
@@ -51,7 +54,7 @@ export class Feed {
     const turnEnds = performance.now() + pulse / 2;
     let timer = watchdog();
     try {
-      for await (const frame of watch({ prefix: this.prefix, after: this.after, confirmMs: pulse }, stop.signal)) {
+      for await (const frame of this.api.watch({ prefix: this.prefix, after: this.after, confirmMs: pulse }, stop.signal)) {
         clearTimeout(timer);
         timer = watchdog();
         this.apply(frame);
@@ -81,6 +84,10 @@ export class Feed {
     } else if (ended?.reason === "REASON_HISTORY_GONE" || ended?.reason === "REASON_TOO_SLOW") {
       this.after = undefined;
       this.gap = Date.now();
+    } else if (ended?.reason === "REASON_MOVED") {
+      this.after = undefined;
+      this.gap = Date.now();
+      throw new Failure("unavailable", ended.cluster ? "moved" : "moving", ended.detail ?? "the paths have moved");
     } else if (ended) {
       const final = ended.reason === "REASON_INVALID" || ended.reason === "REASON_FORBIDDEN";
       throw new Failure(final ? "failed_precondition" : "unavailable", "", ended.detail ?? "the watch has ended");

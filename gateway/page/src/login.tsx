@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { asFailure, check, type Failure } from "./api";
+import { asFailure, type Failure, home } from "./api";
 import { secret, setSecret } from "./credentials";
 import { sentence } from "./format";
 import { Command, Icon, Notice, withCode } from "./parts";
@@ -24,7 +24,7 @@ function PasswordForm({ ended }: { ended: string }) {
     setBusy(true);
     try {
       const typed = encodeURIComponent(password.trim()); // a header cannot carry every character
-      await check(typed);
+      await home.check(typed);
       if (typed === secret.value) {
         location.reload(); // an operator has made it valid again
       }

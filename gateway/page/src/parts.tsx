@@ -1,7 +1,7 @@
 // The parts that several views share.
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { stale } from "./api";
+import { type Failure, reachable, useApi } from "./api";
 import { count, dateAndTime, duration, escape, ms, second, sentence, timeOfDay } from "./format";
 import type { Polled } from "./poll";
 import { address, changed, replace, route } from "./route";
@@ -76,7 +76,7 @@ export function Command({ line }: { line: string }) {
 
 /** Heading begins a view, with the command that shows the same. If that is a listing, it needs a flag without a quorum. */
 export function Heading({ title, line, listing = true }: { title: string; line: string; listing?: boolean }) {
-  const flag = stale.use() && listing ? " --stale -1s" : "";
+  const flag = useApi().stale.use() && listing ? " --stale -1s" : "";
   useEffect(() => void (document.title = `${escape(title)} · Lockstep`), [title]);
   return (
     <div class="heading">
@@ -85,6 +85,10 @@ export function Heading({ title, line, listing = true }: { title: string; line: 
     </div>
   );
 }
+
+/** Elsewhere stands for a path of another cluster. If the page shows that one, too, the style hides the section. */
+export const Elsewhere = ({ failure }: { failure: Failure }) =>
+  reachable.value ? <p class="elsewhere" /> : <Notice tone="warn">{sentence(failure.message)}</Notice>;
 
 /** Loaded shows an answer, and says so if it is stale or could not be refreshed. */
 export function Loaded<T extends Answer>({
@@ -95,10 +99,14 @@ export function Loaded<T extends Answer>({
   children: (data: T, at: Snapshot) => ComponentChildren;
 }) {
   const { data, failure } = from;
+  const { cluster } = useApi();
+  if (failure?.reason === "moved") {
+    return <Elsewhere failure={failure} />;
+  }
   if (!data) {
     return failure ? <Notice tone="bad">{withCode(sentence(failure.message))}</Notice> : <p class="loading">Loading…</p>;
   }
-  const at = new Snapshot(data);
+  const at = new Snapshot(data, cluster);
   return (
     <>
       {failure && (
@@ -132,7 +140,7 @@ export const Path = ({ path }: { path?: string }) =>
 export function Client({ at, session }: { at: Snapshot; session?: string }) {
   const name = at.name(session);
   return session ? (
-    <a class="client" dir="auto" href={address("locks", { session })}>
+    <a class="client" dir="auto" href={address("locks", { session, cluster: at.cluster })}>
       {name}
     </a>
   ) : (
@@ -275,6 +283,7 @@ const maxSkip = 10_000;
 export const skipOf = (text = "") => Math.min(maxSkip, Math.max(0, parseInt(text) || 0));
 
 export function Pager({ skip, shown, total }: { skip: number; shown: number; total?: string }) {
+  const { cluster } = useApi();
   const end = skip + shown;
   const more = end < Number(total ?? 0);
   return (
@@ -285,7 +294,7 @@ export function Pager({ skip, shown, total }: { skip: number; shown: number; tot
         </span>
       )}
       {skip > 0 && <a href={changed({ skip: String(Math.max(0, skip - pageSize)) })}>Previous</a>}
-      {more && (end <= maxSkip ? <a href={changed({ skip: String(end) })}>Next</a> : <span>Search to see the others.</span>)}
+      {more && (end <= maxSkip ? <a href={changed({ skip: String(end), cluster })}>Next</a> : <span>Search to see the others.</span>)}
     </p>
   );
 }

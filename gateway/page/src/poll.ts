@@ -37,7 +37,7 @@ export function usePoll<T>(load: () => Promise<T>, pause: number, key = ""): Pol
         } catch (error) {
           const failure = asFailure(error);
           if (active) {
-            setState((before) => (failure.transient ? { ...before, failure } : { failure }));
+            setState((before) => (failure.transient && failure.reason !== "moved" ? { ...before, failure } : { failure }));
           }
           if (!failure.transient) {
             return;

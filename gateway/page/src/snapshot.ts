@@ -11,7 +11,11 @@ export class Snapshot {
   private readonly info: v1.ReadInfoJson;
   private readonly sessions: Map<string | undefined, v1.SessionInfoJson>;
 
-  constructor(answer: Answer) {
+  /** The cluster is that of Api.cluster. */
+  constructor(
+    answer: Answer,
+    readonly cluster: string,
+  ) {
     this.info = answer.info ?? {};
     this.sessions = new Map(answer.sessions?.map((s) => [s.session, s]));
   }

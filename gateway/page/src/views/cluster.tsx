@@ -1,12 +1,28 @@
-import type { ViewProps } from "../app";
+import { EachCluster, useMember, useMembers } from "../federation";
 import { command, count, counted, dateAndTime, day, duration, ms, second, sentence, size, timeOfDay } from "../format";
 import { Badge, Command, Heading, Notice, withCode } from "../parts";
 import type * as v1 from "../v1";
 
-export function Cluster({ cluster: { data, failure, at } }: ViewProps) {
+export function Cluster() {
+  const members = useMembers();
   return (
     <>
-      <Heading title={`Cluster ${data?.name ?? ""}`} line={command("status")} listing={false} />
+      <Heading title={members.length > 1 ? "Clusters" : `Cluster ${members[0].name}`} line={command("status")} listing={false} />
+      <EachCluster>
+        <Nodes />
+      </EachCluster>
+      <div class="advice">
+        <p class="muted">For a bug report, an operator can save one file without secrets:</p>
+        <Command line={command("report")} />
+      </div>
+    </>
+  );
+}
+
+function Nodes() {
+  const { data, failure, at } = useMember().status;
+  return (
+    <>
       {failure && (
         <Notice tone="bad">
           {data && <strong>Stale. </strong>}
@@ -34,10 +50,6 @@ export function Cluster({ cluster: { data, failure, at } }: ViewProps) {
         {data?.nodes?.map((node) => (
           <Node key={node.member?.node} node={node} leader={data.leader} />
         ))}
-      </div>
-      <div class="advice">
-        <p class="muted">For a bug report, an operator can save one file without secrets:</p>
-        <Command line={command("report")} />
       </div>
     </>
   );

@@ -1,4 +1,5 @@
-import { read } from "../api";
+import { useApi } from "../api";
+import { EachCluster } from "../federation";
 import { command, counted, second } from "../format";
 import { Age, Badge, Empty, Heading, Loaded, Path } from "../parts";
 import { usePoll } from "../poll";
@@ -8,40 +9,47 @@ import { type Arrow, type Box, Drawing } from "./drawing";
 import { arrowsOf, lockBox } from "./graph";
 import { useWaitGraph } from "./stuck";
 
-export function Deadlocks() {
-  const list = usePoll(async () => (await read("LockService/ListDeadlocks", {})).deadlockList, 2 * second);
+export const Deadlocks = () => (
+  <>
+    <Heading title="Deadlocks" line={command("deadlocks")} />
+    <EachCluster>
+      <Cycles />
+    </EachCluster>
+  </>
+);
+
+function Cycles() {
+  const api = useApi();
+  const list = usePoll(async () => (await api.read("LockService/ListDeadlocks", {})).deadlockList, 2 * second);
   const graph = useWaitGraph("/", 8).data ?? {};
   const standing = graph.roots?.filter((root) => root.deadlock) ?? [];
   return (
-    <>
-      <Heading title="Deadlocks" line={command("deadlocks")} />
-      <Loaded from={list}>
-        {({ deadlocks = [] }, at) => (
-          <>
-            {standing.map((root) => (
-              <article key={root.path} class="card tree" data-deadlock>
-                <p>
-                  <Badge tone="bad">now</Badge> These wait until one of them gives up, or until you free a lock such as{" "}
-                  <Path path={root.path} />.
-                </p>
-                <Drawing arrows={arrowsOf(new Snapshot(graph), root)} direction="LR" />
-              </article>
-            ))}
-            {!standing.length && !deadlocks.length && (
-              <Empty title="No recent deadlocks">When clients wait for each other in a cycle, the cycle is drawn here.</Empty>
-            )}
-            {deadlocks.length > 0 && (
-              <h2>
-                Broken by the service <small>Clients avoid these by taking their locks in one order, or in one request.</small>
-              </h2>
-            )}
-            {deadlocks.toReversed().map((deadlock) => (
-              <Broken key={JSON.stringify(deadlock.position)} at={at} deadlock={deadlock} />
-            ))}
-          </>
-        )}
-      </Loaded>
-    </>
+    <Loaded from={list}>
+      {({ deadlocks = [] }, at) => (
+        <>
+          {standing.map((root) => (
+            <article key={root.path} class="card tree" data-deadlock>
+              <p>
+                <Badge tone="bad">now</Badge> These wait until one of them gives up, or until you free a lock such as{" "}
+                <Path path={root.path} />.
+              </p>
+              <Drawing arrows={arrowsOf(new Snapshot(graph, at.cluster), root)} direction="LR" />
+            </article>
+          ))}
+          {!standing.length && !deadlocks.length && (
+            <Empty title="No recent deadlocks">When clients wait for each other in a cycle, the cycle is drawn here.</Empty>
+          )}
+          {deadlocks.length > 0 && (
+            <h2>
+              Broken by the service <small>Clients avoid these by taking their locks in one order, or in one request.</small>
+            </h2>
+          )}
+          {deadlocks.toReversed().map((deadlock) => (
+            <Broken key={JSON.stringify(deadlock.position)} at={at} deadlock={deadlock} />
+          ))}
+        </>
+      )}
+    </Loaded>
   );
 }
 

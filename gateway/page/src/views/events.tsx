@@ -1,15 +1,35 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
+import { useApi } from "../api";
 import type { ViewProps } from "../app";
+import { EachCluster, useMembers } from "../federation";
 import { Feed } from "../feed";
 import { command, modeOf, ms, sentence, timeOfDay, words } from "../format";
-import { Badge, Empty, Heading, Notice, Path, PrefixFilter, prefixOf, Table } from "../parts";
+import { Badge, Elsewhere, Empty, Heading, Notice, Path, PrefixFilter, prefixOf, Table } from "../parts";
 import { usePoll } from "../poll";
 import { nameOf } from "../snapshot";
 import type * as v1 from "../v1";
 
 export function Events({ query }: ViewProps) {
   const prefix = prefixOf(query.prefix);
-  const feed = useMemo(() => new Feed(prefix), [prefix]);
+  const alone = useMembers().length === 1;
+  return (
+    <>
+      <Heading title="Live events" line={command("watch", prefix)} listing={false} />
+      {!alone && (
+        <div class="filters">
+          <PrefixFilter />
+        </div>
+      )}
+      <EachCluster>
+        <Stream prefix={prefix} withFilter={alone} />
+      </EachCluster>
+    </>
+  );
+}
+
+function Stream({ prefix, withFilter }: { prefix: string; withFilter: boolean }) {
+  const api = useApi();
+  const feed = useMemo(() => new Feed(api, prefix), [prefix]);
   const [paused, setPaused] = useState<v1.EventJson[]>();
   useEffect(() => {
     setPaused(undefined);
@@ -18,11 +38,13 @@ export function Events({ query }: ViewProps) {
   }, [feed]);
   usePoll(async () => {}, 400); // draws at its own pace, however fast events come
   const events = paused ?? feed.events;
+  if (feed.failure?.reason === "moved" && !events.length) {
+    return <Elsewhere failure={feed.failure} />;
+  }
   return (
     <>
-      <Heading title="Live events" line={command("watch", prefix)} listing={false} />
       <div class="filters">
-        <PrefixFilter />
+        {withFilter && <PrefixFilter />}
         <button onClick={() => setPaused(paused ? undefined : feed.events)}>{paused ? "Resume" : "Pause"}</button>
         <p class="totals">{paused ? <Badge>paused</Badge> : <State feed={feed} />}</p>
       </div>

@@ -1,4 +1,5 @@
 import type { ViewProps } from "../app";
+import { EachCluster } from "../federation";
 import { command, count, counted, duration } from "../format";
 import { Empty, Heading, hiddenLock, Loaded, PrefixFilter, prefixOf } from "../parts";
 import { address } from "../route";
@@ -9,7 +10,6 @@ import { nobodyWaits, useWaitGraph } from "./stuck";
 
 export function Graph({ query }: ViewProps) {
   const prefix = prefixOf(query.prefix);
-  const graph = useWaitGraph(prefix, 8);
   return (
     <>
       <Heading title="Who waits for whom" line={command("waiters", query.prefix && prefix, { tree: true })} />
@@ -17,22 +17,31 @@ export function Graph({ query }: ViewProps) {
         <PrefixFilter />
         <p class="totals">Locks are square, and clients are round. Follow the arrows to the cause.</p>
       </div>
-      <Loaded from={graph}>
-        {({ roots = [], totalRoots = 0 }, at) => (
-          <>
-            {!roots.length && <Empty title={nobodyWaits(prefix)}>A chain of waits is drawn here while it lasts.</Empty>}
-            <div class="gallery">
-              {roots.map((root) => (
-                <div key={root.path} class="card">
-                  <Drawing arrows={arrowsOf(at, root)} direction="BT" />
-                </div>
-              ))}
-            </div>
-            {totalRoots > roots.length && <p class="muted">Not drawn: {counted(totalRoots - roots.length, "lock")} with less waiting.</p>}
-          </>
-        )}
-      </Loaded>
+      <EachCluster>
+        <Drawings prefix={prefix} />
+      </EachCluster>
     </>
+  );
+}
+
+function Drawings({ prefix }: { prefix: string }) {
+  const graph = useWaitGraph(prefix, 8);
+  return (
+    <Loaded from={graph}>
+      {({ roots = [], totalRoots = 0 }, at) => (
+        <>
+          {!roots.length && <Empty title={nobodyWaits(prefix)}>A chain of waits is drawn here while it lasts.</Empty>}
+          <div class="gallery">
+            {roots.map((root) => (
+              <div key={root.path} class="card">
+                <Drawing arrows={arrowsOf(at, root)} direction="BT" />
+              </div>
+            ))}
+          </div>
+          {totalRoots > roots.length && <p class="muted">Not drawn: {counted(totalRoots - roots.length, "lock")} with less waiting.</p>}
+        </>
+      )}
+    </Loaded>
   );
 }
 
@@ -51,7 +60,7 @@ export function arrowsOf(at: Snapshot, root: v1.BlockingLockJson): Arrow[] {
     id: `client ${session} ${owner}`,
     kind: "client",
     name: at.name(session),
-    href: session && address("locks", { session }),
+    href: session && address("locks", { session, cluster: at.cluster }),
   });
 
   function visit(lock: v1.BlockingLockJson, blocked?: Box): void {

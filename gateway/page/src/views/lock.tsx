@@ -1,7 +1,8 @@
 // One lock. The node writes the sentences, which are those of `lockstep explain`.
 import { useState } from "preact/hooks";
-import { read } from "../api";
+import { useApi } from "../api";
 import type { ViewProps } from "../app";
+import { EachCluster, useMembers } from "../federation";
 import { command, counted, fromBase64, modeOf, second, sentence } from "../format";
 import { Age, Client, Command, GrantBadges, Heading, JobLink, Loaded, Notice, Path } from "../parts";
 import { usePoll } from "../poll";
@@ -12,10 +13,21 @@ import { Confirmation, type Revocation } from "./revoke";
 import { Tree, useWaitGraph } from "./stuck";
 import { Timeline } from "./timeline";
 
-export function Lock({ query: { path = "" }, cluster }: ViewProps) {
+export const Lock = ({ query: { path = "" } }: ViewProps) => (
+  <>
+    <Heading title={path} line={command("explain", path)} />
+    <EachCluster>
+      <Explanation path={path} />
+    </EachCluster>
+  </>
+);
+
+function Explanation({ path }: { path: string }) {
+  const api = useApi();
+  const federated = useMembers().length > 1;
   const [revocation, setRevocation] = useState<Revocation>();
   const [outcome, setOutcome] = useState("");
-  const load = async () => (await read("LockService/Explain", { path, describe: true, limit: 20 })).explanation;
+  const load = async () => (await api.read("LockService/Explain", { path, describe: true, limit: 20 })).explanation;
   const explained = usePoll(load, second, outcome);
   const waitsFor = explained.data?.description?.holders?.find((holder) => holder.waitsFor)?.waitsFor;
   function close(result: string): void {
@@ -24,7 +36,6 @@ export function Lock({ query: { path = "" }, cluster }: ViewProps) {
   }
   return (
     <>
-      <Heading title={path} line={command("explain", path)} />
       {outcome && <Notice tone="good">{outcome}</Notice>}
       <Loaded from={explained}>
         {(x, at) => (
@@ -44,6 +55,11 @@ export function Lock({ query: { path = "" }, cluster }: ViewProps) {
             {x.waiters && <Queue of={x} />}
             {(x.waiters || waitsFor) && <Chain key={waitsFor} path={waitsFor ?? path} always={Boolean(waitsFor)} />}
             <Timeline at={at} path={path} lock={x.lock ?? {}} />
+            {federated && (
+              <p class="muted">
+                If the lock has moved, <code>lockstep history</code> also has its holders in other clusters.
+              </p>
+            )}
             {x.lock?.value && <Value value={x.lock.value} />}
             {x.description?.advice && <Advice advice={x.description.advice} />}
             <p class="pager">
@@ -53,7 +69,7 @@ export function Lock({ query: { path = "" }, cluster }: ViewProps) {
           </>
         )}
       </Loaded>
-      {revocation && <Confirmation {...revocation} cluster={cluster.data?.name} onClose={close} />}
+      {revocation && <Confirmation {...revocation} onClose={close} />}
     </>
   );
 }
@@ -170,6 +186,7 @@ function Queue({ of: { description = {}, lock = {} } }: { of: v1.ExplanationJson
 /** Chain shows the tree of waits to which a lock belongs. Unless always is set, it omits a tree that is only a queue. */
 function Chain({ path, always }: { path: string; always: boolean }) {
   const graph = useWaitGraph(path, 1).data ?? {};
+  const { cluster } = useApi();
   const root = graph.roots?.[0];
   if (!root?.requests?.some((request) => always || request.holds)) {
     return null;
@@ -179,7 +196,7 @@ function Chain({ path, always }: { path: string; always: boolean }) {
       <h2>
         Chain of waits <small>{root.deadlock ? "It is a cycle." : "The cause is at the top."}</small>
       </h2>
-      <Tree at={new Snapshot(graph)} lock={root} open />
+      <Tree at={new Snapshot(graph, cluster)} lock={root} open />
     </>
   );
 }

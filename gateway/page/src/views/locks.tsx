@@ -1,5 +1,6 @@
-import { read } from "../api";
+import { useApi } from "../api";
 import type { ViewProps } from "../app";
+import { EachCluster } from "../federation";
 import { command, count, modeOf, second } from "../format";
 import { Age, Badge, Choice, chosen, Client, Empty, Filter, Heading, Loaded, Pager, pageSize, Path, skipOf, Table } from "../parts";
 import { usePoll } from "../poll";
@@ -17,8 +18,6 @@ export function Locks({ query }: ViewProps) {
   const { search: path, client, host, session } = query;
   const sort = chosen(orders, query.sort);
   const search = { path, client, host, session, order: orders[sort].order, skip: skipOf(query.skip) };
-  const load = async () => (await read("LockService/ListLocks", { prefix: "/", limit: pageSize, search })).lockList;
-  const list = usePoll(load, 3 * second, JSON.stringify(search));
   return (
     <>
       <Heading title="Locks" line={command("locks", "", { search: path, client, host, session, sort })} />
@@ -33,21 +32,33 @@ export function Locks({ query }: ViewProps) {
           Only the locks that session {session} holds or waits for. <a href={changed({ session: "" })}>Show all</a>
         </p>
       )}
-      <Loaded from={list}>
-        {({ locks = [], total }, at) => (
-          <>
-            {locks.length ? (
-              <LockTable at={at} locks={locks} />
-            ) : (
-              <Empty title={path || client || host || session || total ? "No lock matches" : "No lock is in use"}>
-                A lock is listed while it is held, is waited for, or has a value. {path && <OtherSearches text={path} />}
-              </Empty>
-            )}
-            <Pager skip={search.skip} shown={locks.length} total={total} />
-          </>
-        )}
-      </Loaded>
+      <EachCluster>
+        <Matches search={search} />
+      </EachCluster>
     </>
+  );
+}
+
+function Matches({ search }: { search: v1.LockSearchJson & { skip: number } }) {
+  const { path, client, host, session } = search;
+  const api = useApi();
+  const load = async () => (await api.read("LockService/ListLocks", { prefix: "/", limit: pageSize, search })).lockList;
+  const list = usePoll(load, 3 * second, JSON.stringify(search));
+  return (
+    <Loaded from={list}>
+      {({ locks = [], total }, at) => (
+        <>
+          {locks.length ? (
+            <LockTable at={at} locks={locks} />
+          ) : (
+            <Empty title={path || client || host || session || total ? "No lock matches" : "No lock is in use"}>
+              A lock is listed while it is held, is waited for, or has a value. {path && <OtherSearches text={path} />}
+            </Empty>
+          )}
+          <Pager skip={search.skip} shown={locks.length} total={total} />
+        </>
+      )}
+    </Loaded>
   );
 }
 

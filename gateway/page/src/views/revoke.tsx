@@ -1,5 +1,6 @@
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { asFailure, type Failure, revoke } from "../api";
+import { asFailure, type Failure, useApi } from "../api";
+import { useMember, useMembers } from "../federation";
 import { command, sentence } from "../format";
 import { Command, Notice } from "../parts";
 import type * as v1 from "../v1";
@@ -12,12 +13,14 @@ export interface Revocation {
 }
 
 interface Props extends Revocation {
-  cluster?: string;
   /** The outcome is a sentence, or empty if nothing is known to have changed. */
   onClose: (outcome: string) => void;
 }
 
-export function Confirmation({ holder, name, now, cluster, onClose }: Props) {
+export function Confirmation({ holder, name, now, onClose }: Props) {
+  const api = useApi();
+  const owner = useMember().name;
+  const cluster = useMembers()[0].name; // the command finds the owner from there
   const { path, token } = holder.grant ?? {};
   const dialog = useRef<HTMLDialogElement>(null);
   const [reason, setReason] = useState("");
@@ -29,7 +32,7 @@ export function Confirmation({ holder, name, now, cluster, onClose }: Props) {
     event.preventDefault();
     setBusy(true);
     try {
-      const ended = await revoke({ path, token, now, reason });
+      const ended = await api.revoke({ path, token, now, reason });
       onClose(
         ended
           ? `You have taken ${path} from ${name}.`
@@ -57,7 +60,7 @@ export function Confirmation({ holder, name, now, cluster, onClose }: Props) {
         </h2>
         <Notice tone="warn">{now ? holder.ifTaken : holder.ifAsked}</Notice>
         <p class="muted">
-          This revokes the grant with token {token} in the cluster <b>{cluster}</b>. It cannot hit a later holder.
+          This revokes the grant with token {token} in the cluster <b>{owner}</b>. It cannot hit a later holder.
         </p>
         <label>
           Reason, for the holder and the audit log

@@ -1,5 +1,6 @@
-import { read } from "../api";
+import { useApi } from "../api";
 import type { ViewProps } from "../app";
+import { EachCluster } from "../federation";
 import { command, count, duration, ms, second } from "../format";
 import { Age, Badge, Choice, chosen, Client, Empty, Filter, Heading, Loaded, Pager, pageSize, silence, skipOf, Table } from "../parts";
 import { usePoll } from "../poll";
@@ -16,8 +17,6 @@ export function Sessions({ query }: ViewProps) {
   const { client, host } = query;
   const sort = chosen(orders, query.sort);
   const search = { client, host, order: orders[sort].order, skip: skipOf(query.skip) };
-  const load = async () => (await read("SessionService/ListSessions", { limit: pageSize, search })).sessionList;
-  const list = usePoll(load, 2 * second, JSON.stringify(search));
   return (
     <>
       <Heading title="Sessions and leases" line={command("sessions", "", { client, host, sort })} />
@@ -26,21 +25,33 @@ export function Sessions({ query }: ViewProps) {
         <Filter name="host" label="Host" hint="name or address" />
         <Choice name="sort" label="Order" value={sort} of={orders} />
       </div>
-      <Loaded from={list}>
-        {({ sessions = [], total }, at) => (
-          <>
-            {sessions.length ? (
-              <SessionTable at={at} sessions={sort === "remaining" ? sessions.toSorted(steadily) : sessions} />
-            ) : (
-              <Empty title={client || host || total ? "No session matches" : "There are no sessions"}>
-                A client keeps its locks for as long as its session or lease lasts.
-              </Empty>
-            )}
-            <Pager skip={search.skip} shown={sessions.length} total={total} />
-          </>
-        )}
-      </Loaded>
+      <EachCluster>
+        <Matches search={search} />
+      </EachCluster>
     </>
+  );
+}
+
+function Matches({ search }: { search: v1.SessionSearchJson & { skip: number } }) {
+  const { client, host, order } = search;
+  const api = useApi();
+  const load = async () => (await api.read("SessionService/ListSessions", { limit: pageSize, search })).sessionList;
+  const list = usePoll(load, 2 * second, JSON.stringify(search));
+  return (
+    <Loaded from={list}>
+      {({ sessions = [], total }, at) => (
+        <>
+          {sessions.length ? (
+            <SessionTable at={at} sessions={order === "ORDER_REMAINING" ? sessions.toSorted(steadily) : sessions} />
+          ) : (
+            <Empty title={client || host || total ? "No session matches" : "There are no sessions"}>
+              A client keeps its locks for as long as its session or lease lasts.
+            </Empty>
+          )}
+          <Pager skip={search.skip} shown={sessions.length} total={total} />
+        </>
+      )}
+    </Loaded>
   );
 }
 

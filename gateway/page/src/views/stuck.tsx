@@ -1,6 +1,7 @@
 // The first screen: each first blocker, with all that waits below it.
-import { read } from "../api";
+import { useApi } from "../api";
 import type { ViewProps } from "../app";
+import { EachCluster, useMember, useMembers } from "../federation";
 import { command, count, counted, duration, modeOf, second } from "../format";
 import { Age, Badge, Client, Empty, GrantBadges, Heading, Icon, JobLink, Loaded, Path, PrefixFilter, prefixOf } from "../parts";
 import { usePoll } from "../poll";
@@ -18,51 +19,73 @@ interface LockProps {
   lock: v1.BlockingLockJson;
 }
 
-export const useWaitGraph = (prefix: string, limit: number) =>
-  usePoll(async () => (await read("LockService/GetWaitGraph", { prefix, limit })).waitGraph, 2 * second, prefix);
+export function useWaitGraph(prefix: string, limit: number) {
+  const api = useApi();
+  return usePoll(async () => (await api.read("LockService/GetWaitGraph", { prefix, limit })).waitGraph, 2 * second, prefix);
+}
 
 function longestWait({ at, lock }: LockProps): number {
   return Math.max(0, ...[lock.waitingSinceNs, lock.attempts?.refusedSinceNs].filter(Boolean).map((since) => at.age(since)));
 }
 
-export function Stuck({ query, cluster }: ViewProps) {
+export function Stuck({ query }: ViewProps) {
   const prefix = prefixOf(query.prefix);
-  const graph = useWaitGraph(prefix, 30);
-  const status = cluster.data?.nodes?.find((n) => n.member?.node === (cluster.data?.leader ?? cluster.data?.node))?.status;
+  const alone = useMembers().length === 1;
   return (
     <>
       <Heading title="What is stuck" line={command("waiters", query.prefix && prefix, { tree: true })} />
       <div class="filters">
         <PrefixFilter />
-        {status && <Totals status={status} />}
+        {alone && <Totals />}
       </div>
-      <Loaded from={graph}>
-        {({ roots = [], totalRoots = 0 }, at) => {
-          const stuck = roots.filter((lock) => lock.deadlock || longestWait({ at, lock }) >= longWait);
-          const brief = roots.filter((lock) => !stuck.includes(lock));
-          const tree = (lock: v1.BlockingLockJson) => (
-            <Tree key={lock.path} at={at} lock={lock} open={stuck.includes(lock) || !stuck.length} />
-          );
-          return (
-            <>
-              {!roots.length && <NobodyWaits prefix={prefix} unused={Boolean(status && !status.countsHidden && !status.locks)} />}
-              {stuck.map(tree)}
-              {brief.length > 0 && <h2>Waits of less than {duration(longWait)}</h2>}
-              {brief.map(tree)}
-              {totalRoots > roots.length && (
-                <p>
-                  <a href={address("locks")}>{counted(totalRoots - roots.length, "more lock")} with less waiting</a>
-                </p>
-              )}
-            </>
-          );
-        }}
-      </Loaded>
+      <EachCluster>
+        {!alone && <Totals />}
+        <Trees prefix={prefix} />
+      </EachCluster>
     </>
   );
 }
 
-function Totals({ status }: { status: v1.StatusJson }) {
+/** useCounts returns the status of the leader, or else of the node that answers. */
+function useCounts(): v1.StatusJson | undefined {
+  const { data } = useMember().status;
+  return data?.nodes?.find((n) => n.member?.node === (data.leader ?? data.node))?.status;
+}
+
+function Trees({ prefix }: { prefix: string }) {
+  const graph = useWaitGraph(prefix, 30);
+  const status = useCounts();
+  return (
+    <Loaded from={graph}>
+      {({ roots = [], totalRoots = 0 }, at) => {
+        const stuck = roots.filter((lock) => lock.deadlock || longestWait({ at, lock }) >= longWait);
+        const brief = roots.filter((lock) => !stuck.includes(lock));
+        const tree = (lock: v1.BlockingLockJson) => (
+          <Tree key={lock.path} at={at} lock={lock} open={stuck.includes(lock) || !stuck.length} />
+        );
+        return (
+          <>
+            {!roots.length && <NobodyWaits prefix={prefix} unused={Boolean(status && !status.countsHidden && !status.locks)} />}
+            {stuck.map(tree)}
+            {brief.length > 0 && <h2>Waits of less than {duration(longWait)}</h2>}
+            {brief.map(tree)}
+            {totalRoots > roots.length && (
+              <p>
+                <a href={address("locks")}>{counted(totalRoots - roots.length, "more lock")} with less waiting</a>
+              </p>
+            )}
+          </>
+        );
+      }}
+    </Loaded>
+  );
+}
+
+function Totals() {
+  const status = useCounts();
+  if (!status) {
+    return null;
+  }
   if (status.countsHidden) {
     return <p class="totals">You see only the locks that you may read.</p>;
   }

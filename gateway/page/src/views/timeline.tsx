@@ -1,6 +1,6 @@
 // Who has held a lock, from the audit log.
 import { useRef } from "preact/hooks";
-import { call } from "../api";
+import { useApi } from "../api";
 import { command, counted, dateAndTime, day, duration, fromBase64, second, sentence, timeOfDay } from "../format";
 import { Badge, Command, JobLink, Table } from "../parts";
 import { usePoll } from "../poll";
@@ -46,12 +46,13 @@ const endings: Record<string, { says: string; lost?: boolean } | undefined> = {
 
 /** useHistory searches only after the holders have changed, and once more, because the audit log is written a moment later. */
 function useHistory(at: Snapshot, path: string, lock: v1.LockJson) {
+  const api = useApi();
   const last = useRef({ state: "", searches: 0, history: {} as v1.HistoryJson });
   const state = `${lock.lastToken} ${lock.holders?.map((grant) => grant.token)}`;
   const polled = usePoll(async () => {
     const searches = state === last.current.state ? last.current.searches : 0;
     if (searches < 2) {
-      const { history = {} } = await call("LockService/ListHistory", {
+      const { history = {} } = await api.call("LockService/ListHistory", {
         prefix: path,
         exact: true,
         actions: ["granted", ...Object.keys(endings)],

@@ -1,0 +1,80 @@
+// A cluster's own table is the truth about its ranges. Those of others stand in for it if it does not answer.
+import { Health, type Member, stateOf, useMembers } from "../federation";
+import { command } from "../format";
+import { Badge, Empty, Heading, Notice, Table } from "../parts";
+import type * as v1 from "../v1";
+
+const routesOf = (member?: Member) => member?.routes?.table?.routes ?? [];
+
+function nameOf({ prefix, first = 0, slots }: v1.RangeJson = {}): string {
+  if (prefix === "/") return "/ (all namespaces without a route)";
+  if (!slots) return prefix ?? "";
+  return slots === 1 ? `${prefix} (slot ${first})` : `${prefix} (slots ${first}-${first + slots - 1})`;
+}
+
+export function Routes() {
+  const members = useMembers();
+  const known = members.find((member) => member.routes?.table?.confirmed);
+  return (
+    <>
+      <Heading title="Routes" line={command("routes")} listing={false} />
+      {members.length === 1 && !known ? (
+        <Empty title="No routes are known">They divide the paths among several clusters.</Empty>
+      ) : (
+        <Table
+          rows={members}
+          keyOf={(member) => member.name}
+          columns={{
+            Cluster: (member) => <b>{member.name}</b>,
+            State: ({ api, status, entry }) => (
+              <>
+                {api ? <Health status={status} /> : <Badge>not asked</Badge>}{" "}
+                {stateOf(entry) !== "active" && <Badge>{stateOf(entry)}</Badge>}
+              </>
+            ),
+            Owns: (member) => <Ranges of={member} source={member.routes ? member : known} />,
+            Nodes: ({ entry }) => entry?.addresses?.map((address) => <p>{address}</p>),
+          }}
+        />
+      )}
+    </>
+  );
+}
+
+function Ranges({ of, source }: { of: Member; source?: Member }) {
+  if (!source?.routes?.table?.confirmed) {
+    return <em>{source ? "nothing, until it is confirmed" : "unknown"}</em>;
+  }
+  const own = routesOf(source).filter((route) => route.cluster === of.name);
+  const draining = of.routes?.draining;
+  return (
+    <>
+      {own.map((route) => (
+        <p class="path">{nameOf(route.range)}</p>
+      ))}
+      {!own.length && <em>nothing</em>}
+      {source !== of && <p class="muted">as far as {source.name} knows</p>}
+      {draining && (
+        <Badge tone="warn">
+          {nameOf(draining.range)} is moving to {draining.to}
+        </Badge>
+      )}
+    </>
+  );
+}
+
+/** Unowned names a range that was given to a cluster which has not heard of it. No listing has its paths. */
+export function Unowned() {
+  const members = useMembers();
+  const lost = members.flatMap(routesOf).find(({ range = {}, cluster, number = 0 }) => {
+    const own = routesOf(members.find((member) => member.name === cluster));
+    const same = own.findLast((route) => route.range?.prefix === range.prefix && (route.range?.first ?? 0) <= (range.first ?? 0)) ?? own[0];
+    return same && Number(same.number ?? 0) < Number(number);
+  });
+  return lost ? (
+    <Notice tone="warn">
+      {nameOf(lost.range)} is on its way to cluster {lost.cluster}. If this lasts, no cluster serves it: run{" "}
+      <code>lockstep routes sync</code>.
+    </Notice>
+  ) : null;
+}
