@@ -116,7 +116,7 @@ func installTarball(t testing.TB) installedClient {
 		echo '{"type": "module"}' > package.json
 		npm install --offline --no-audit --no-fund ./*.tgz
 		cp "$root"/client/typescript/test/*.ts .
-		"$modules"/.bin/esbuild "$root"/client/typescript/src/worker/names.ts --bundle --platform=node --format=esm --outdir=.
+		"$modules"/.bin/esbuild "$root"/client/typescript/src/worker/{names,routes}.ts --bundle --platform=node --format=esm --outdir=.
 		"$modules"/.bin/tsc --strict --skipLibCheck --target es2022 --lib es2022 --module nodenext --typeRoots "$modules"/@types ./*.ts`)
 	return l
 }

@@ -63,10 +63,10 @@ export class Rig {
   #complaints = [];
 
   /** run calls fn with a new rig. It also fails if a page has thrown an error, opened a dialog or violated its policy. */
-  static async run(fn) {
+  static async run(fn, flags = []) {
     const rig = new Rig();
     try {
-      rig.dev = rig.start("lockstepd", "dev");
+      rig.dev = rig.start("lockstepd", "dev", ...flags);
       rig.url = await rig.dev.printed(/The page is at (\S+)/);
       rig.browser = await chromium.launch({
         executablePath: String(execSync("command -v chromium || command -v chromium-browser || command -v google-chrome")).trim(),
@@ -82,7 +82,7 @@ export class Rig {
 
   async #close() {
     await this.browser?.close();
-    this.signal("SIGCONT", "n1", "n2", "n3");
+    this.signal("SIGCONT", ""); // all nodes
     for (const child of this.#children.toReversed()) {
       child.kill();
       await child.ended;
@@ -127,8 +127,8 @@ export class Rig {
     return this.dev.printed(new RegExp(`^  ${node}  (\\S+)`, "m"));
   }
 
-  async api(method, request) {
-    const response = await fetch(`${this.url}lockstep.v1.${method}`, { method: "POST", body: JSON.stringify(request) });
+  async api(method, request, headers) {
+    const response = await fetch(`${this.url}lockstep.v1.${method}`, { method: "POST", body: JSON.stringify(request), headers });
     const body = await response.json();
     assert.ok(response.ok, body.message);
     return body;
