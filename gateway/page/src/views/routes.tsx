@@ -12,6 +12,20 @@ function nameOf({ prefix, first = 0, slots }: v1.RangeJson = {}): string {
   return slots === 1 ? `${prefix} (slot ${first})` : `${prefix} (slots ${first}-${first + slots - 1})`;
 }
 
+/** joined returns the ranges of some routes, with neighbouring slots as one. */
+function joined(routes: v1.RouteJson[]): v1.RangeJson[] {
+  const ranges: v1.RangeJson[] = [];
+  for (const { range = {} } of routes) {
+    const last = ranges.at(-1);
+    if (last?.slots && last.prefix === range.prefix && (last.first ?? 0) + last.slots === range.first) {
+      last.slots += range.slots ?? 0;
+    } else {
+      ranges.push({ ...range });
+    }
+  }
+  return ranges;
+}
+
 export function Routes() {
   const members = useMembers();
   const known = members.find((member) => member.routes?.table?.confirmed);
@@ -49,8 +63,8 @@ function Ranges({ of, source }: { of: Member; source?: Member }) {
   const draining = of.routes?.draining;
   return (
     <>
-      {own.map((route) => (
-        <p class="path">{nameOf(route.range)}</p>
+      {joined(own).map((range) => (
+        <p class="path">{nameOf(range)}</p>
       ))}
       {!own.length && <em>nothing</em>}
       {source !== of && <p class="muted">as far as {source.name} knows</p>}
