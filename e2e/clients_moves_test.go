@@ -86,6 +86,7 @@ func clientsKeepClustersApart(t *testing.T, all []installedClient) {
 			useFor(t, 8*time.Second, append(puppets, idle...), "/"+well+"/@") // until well after the circuit breakers have opened
 			for _, p := range puppets {
 				require.Contains(t, p.begin("lock 0 /"+sick+"/@")(""), "cluster "+sick)
+				p.must("stop") // the first try of a new process needs the processor time
 			}
 			late := startPuppets(t, all, f["a"], "LOCKSTEP_ENDPOINTS="+f[sick].Nodes[0].Address+","+f[well].Nodes[0].Address)
 			useFor(t, time.Second, late, "/"+well+"/@")
@@ -96,8 +97,8 @@ func clientsKeepClustersApart(t *testing.T, all []installedClient) {
 // useFor makes calls that all have to succeed.
 func useFor(t *testing.T, d time.Duration, puppets []*puppet, path string) {
 	t.Helper()
-	rounds := 0
-	for began := time.Now(); time.Since(began) < d; rounds++ {
+	rounds, began := 0, time.Now()
+	for ; rounds < 3 || time.Since(began) < d; rounds++ {
 		for _, p := range puppets {
 			p.must("lock 0 " + path)
 			p.must(fmt.Sprintf("set %s %d", path, rounds))
@@ -109,7 +110,7 @@ func useFor(t *testing.T, d time.Duration, puppets []*puppet, path string) {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	t.Logf("%d rounds of %d clients in %v", rounds, len(puppets), d)
+	t.Logf("%d rounds of %d clients in %v", rounds, len(puppets), time.Since(began))
 }
 
 const countersSchema = `

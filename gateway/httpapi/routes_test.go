@@ -66,6 +66,23 @@ func TestCallersAreToldOfAMove(t *testing.T) {
 	})
 }
 
+func TestMoveEndsAWatch(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *clienttest.Federation, a, _ user) {
+		for range 2 { // the second watch begins after the move
+			watch := streamOf[lockstepv1.WatchFrame](a, "LockService/Watch", &lockstepv1.StartWatch{Prefix: "/open"}, connect.WithProtoJSON())
+			frame := next(t, watch)
+			f.Move(t, "/open", "b")
+			for began := clock.Now(); frame.GetEnded() == nil && clock.Since(began) < time.Minute; {
+				frame = next(t, watch)
+			}
+			require.Equal(t, lockstepv1.WatchEnded_REASON_MOVED, frame.GetEnded().GetReason())
+			require.Equal(t, f.Clusters["b"].Addresses(), frame.GetEnded().GetAddresses())
+			require.False(t, watch.Receive())
+			require.NoError(t, watch.Close())
+		}
+	})
+}
+
 func TestRequestsThatNoClusterCanServe(t *testing.T) {
 	inFederation(t, func(t *testing.T, _ *clienttest.Federation, a, _ user) {
 		root, _, header := a.open()
