@@ -180,6 +180,16 @@ func clientsWatchAllClusters(t *testing.T, all []installedClient, f harness.Fede
 			}
 		}
 	}
+	late := startPuppets(t, all, f["a"])
+	for _, p := range late {
+		p.must("get /watched/7")
+	}
+	f["a"].Must(t, "routes", "balance", "/watched")
+	for _, p := range late { // their tables have all slots at c, which refuses nothing and lists its own part
+		p.begin("watch /watched")
+		p.Line(t, "watch /watched current")
+		require.Len(t, p.watched("/watched"), sizes["/watched"], p.language)
+	}
 	defer freezeCluster(t, f["c"])()
 	for _, p := range puppets {
 		p.Line(t, "watch / unconfirmed / cluster c does not answer")
