@@ -50,15 +50,21 @@ func (c *Client) owner(path string) (*Client, error) {
 // bound to one cluster only waits for the end of a move.
 func (c *Client) route(ctx context.Context, q routed, try func(ctx context.Context, one *Client, wait time.Duration) error) error {
 	q.began = c.mono().Now()
+	var last *Error
 	for wait := q.wait; ; wait = q.remaining(c) {
 		one, err := c.owner(q.path)
 		if err != nil {
 			return withOp(q.op, q.path, err)
 		}
 		err = c.attempt(ctx, one, q, func(ctx context.Context) error { return try(ctx, one, wait) })
+		cutShort := ctx.Err() != nil && errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrOutcomeUnknown)
+		if cutShort && last != nil && last.Reason == ReasonMoving {
+			return q.unserved(ctx, last) // the time went into the earlier attempts
+		}
 		if !c.follow(ctx, one, q.path, err) {
 			return one.blame(err)
 		}
+		last, _ = errors.AsType[*Error](one.blame(err))
 		if err := q.pause(ctx, c, one.blame(err)); err != nil {
 			return err
 		}

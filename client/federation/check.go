@@ -27,7 +27,7 @@ func (m *move) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	const differ = "clusters %[1]s and %[2]s have different %[3]s: `lockstep routes sync --from %[1]s` copies them"
+	const differ = "clusters %s and %s have different %s: " + compareAndCopy
 	switch {
 	case !reflect.DeepEqual(source.access.ACL, target.access.ACL):
 		return refuse(differ, m.From, m.To, "rights or quotas")

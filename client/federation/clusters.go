@@ -46,6 +46,9 @@ func (o *Operator) Add(ctx context.Context, addresses []string, opts SyncOptions
 	o.keep(c)
 	o.learn(c)
 	if entry, _ := o.known.Find(c.name); entry.State() == routes.Removed {
+		if err := c.copySettings(ctx, o.clusters[o.home.Cluster()], opts); err != nil { // it has missed all changes since
+			return "", err
+		}
 		o.advance(entry)
 	}
 	return c.name, o.Sync(ctx, opts)

@@ -1,14 +1,17 @@
 package federation_test
 
 import (
+	"context"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
 	"lockstep/client/federation"
 	"lockstep/engine/routes"
+	"lockstep/nodes/nodestest"
 )
 
 func (b *bed) routes() routes.Routes {
@@ -131,5 +134,16 @@ func TestFirstClusterOfAnotherFederationIsNotAdded(t *testing.T) {
 		require.NoError(t, b.NewOperator(t, "d").Init(t.Context(), "test"))
 		_, err := b.Operator.Add(t.Context(), d.Addresses(), federation.SyncOptions{})
 		require.ErrorContains(t, err, "cluster d has routes, locks or values of its own")
+	})
+}
+
+func TestReadThatRunsOutOfTimeNamesTheUnconfirmedCluster(t *testing.T) {
+	inBedWith(t, nodestest.Config{Nodes: 1, Latency: 20 * time.Millisecond}, func(t *testing.T, b *bed) {
+		c, _ := b.StartCluster(t, "d").Connect(t)
+		b.Clusters["d"].Leader()
+		ctx, cancel := context.WithTimeout(t.Context(), 1060*time.Millisecond) // during the second attempt
+		defer cancel()
+		_, err := c.Value(ctx, "/x")
+		require.ErrorContains(t, err, "new, wiped or restored")
 	})
 }

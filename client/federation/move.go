@@ -149,13 +149,17 @@ func (o *Operator) rehearse(ctx context.Context, moves []routes.Route, opts Move
 // moveRange follows the target's table to the owners of a range, and takes its parts from them.
 func (o *Operator) moveRange(ctx context.Context, r routes.Range, to string, opts MoveOptions) error {
 	involved := []string{to}
-	for range routes.Slots + routes.MaxClusters {
+	var done uint32 // the slots before this one have arrived; a whole namespace counts as one
+	for {
 		if err := o.exchange(ctx, involved...); err != nil {
 			return err
 		}
 		left := steps(o.clusters[to].table.Routes, r, to)
 		if len(left) == 0 {
 			return nil
+		}
+		if left[0].Range.First < done {
+			return refuse("another mover has taken %v from cluster %s again: see `lockstep routes`", left[0].Range, to)
 		}
 		if !slices.Contains(involved, left[0].From) {
 			involved = append(involved, left[0].From)
@@ -164,6 +168,6 @@ func (o *Operator) moveRange(ctx context.Context, r routes.Range, to string, opt
 		if err := o.newMove(left[0], opts).run(ctx); err != nil {
 			return err
 		}
+		done = left[0].Range.First + max(left[0].Range.Slots, 1)
 	}
-	return refuse("another mover keeps taking %v from cluster %s: stop one of them", r, to)
 }

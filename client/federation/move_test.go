@@ -210,3 +210,21 @@ func TestMoveNeedsNoThirdCluster(t *testing.T) {
 		require.Zero(t, b.state("a", orders).Values)
 	})
 }
+
+func TestMoverDoesNotFightForARange(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		err := b.moveWith("b", federation.PhaseMoved, func() { b.Move(t, "/orders", "a") })
+		require.ErrorContains(t, err, "another mover has taken /orders from cluster b again")
+		require.Equal(t, []string{"a"}, b.owners("/orders"))
+	})
+}
+
+func TestMoverThatGivesUpLeavesTheDrainOfAnother(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		g := b.hold("a", "/orders/1")
+		require.NoError(t, b.moveWith("b", federation.PhaseDraining, func() {
+			require.ErrorIs(t, b.Operator.Move(t.Context(), orders, "b", federation.MoveOptions{Pause: time.Second}), client.ErrHeld)
+			require.NoError(t, g.Release(t.Context()))
+		}))
+	})
+}

@@ -5,11 +5,16 @@ import (
 	"errors"
 	"reflect"
 	"slices"
+	"strings"
 
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/engine/routes"
 )
+
+// compareAndCopy names no cluster, because only the operator knows which one has missed a change.
+const compareAndCopy = "compare `lockstep acl`, `passwords` and `policy` with --cluster, " +
+	"and copy from the cluster that is right with `lockstep routes sync --from CLUSTER`"
 
 // settings is what each cluster stores for itself, and all must have alike: rights, quotas, revocations, passwords and rules.
 type settings struct {
@@ -120,6 +125,31 @@ func (o *Operator) copyToEmpty(ctx context.Context, all []*cluster, opts SyncOpt
 		}
 	}
 	return nil
+}
+
+// checkRestored refuses to confirm a cluster whose settings are those of no confirmed one. Its backup may allow what was forbidden since.
+func (c *cluster) checkRestored(ctx context.Context, all []*cluster) error {
+	have, err := readSettings(ctx, c.client)
+	if err != nil {
+		return c.wrap(err)
+	}
+	var refusal error
+	for _, other := range all {
+		if !other.table.Confirmed {
+			continue
+		}
+		current, err := readSettings(ctx, other.client)
+		if err != nil {
+			return other.wrap(err)
+		}
+		parts := have.differences(current)
+		if len(parts) == 0 {
+			return nil
+		}
+		refusal = refuse("cluster %s was restored with other %s than %s has, so it was not confirmed: "+
+			"`lockstep routes sync --from %[3]s` replaces them", c.name, strings.Join(parts, ", "), other.name)
+	}
+	return refusal
 }
 
 func (c *cluster) copySettings(ctx context.Context, source *cluster, opts SyncOptions) error {

@@ -79,3 +79,17 @@ func TestPartOfTheRightsIsNotCopied(t *testing.T) {
 		require.ErrorContains(t, o.Sync(t.Context(), federation.SyncOptions{From: "a"}), "ann is not an operator")
 	})
 }
+
+func TestOutdatedSettingsDoNotComeBack(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		require.NoError(t, b.Operator.Remove(t.Context(), "c", "", federation.MoveOptions{}))
+		b.Clusters["b"].Restore(b.Clusters["b"].Backup())
+		b.configure("a", "/orders")
+		require.ErrorContains(t, b.sync("a"), "cluster b was restored with other rights")
+
+		require.NoError(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "a"}))
+		_, err := b.Operator.Add(t.Context(), b.Clusters["c"].Addresses(), federation.SyncOptions{})
+		require.NoError(t, err)
+		require.Empty(t, b.differences())
+	})
+}

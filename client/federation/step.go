@@ -132,8 +132,9 @@ func (m *move) keepDrain(ctx context.Context) error {
 	return nil
 }
 
+// endDrain ends the drain, unless another mover has begun it. That one may still be waiting.
 func (m *move) endDrain(ctx context.Context) {
-	if m.drain.Number == 0 {
+	if m.drain.Number == 0 || m.drain.Number == m.source.drain.Number {
 		return
 	}
 	ctx, cancel := clockwork.WithTimeout(ctx, m.operator.clock, drainLength)

@@ -115,7 +115,7 @@ func (s *Survey) failures() error {
 	for _, m := range s.Clusters {
 		if errors.Is(m.Err, client.ErrUnavailable) {
 			errs = append(errs, fmt.Errorf("%w; if it is gone for good, restore it or start an empty cluster named %s, "+
-				"and run `lockstep routes add` with its address", m.Err, m.Name))
+				"wait until its old holders have stopped, and run `lockstep routes add` with its address", m.Err, m.Name))
 		} else {
 			errs = append(errs, m.Err)
 		}
@@ -172,6 +172,9 @@ func (o *Operator) confirm(ctx context.Context, opts SyncOptions) error {
 		return err
 	}
 	for _, c := range unconfirmed {
+		if err := c.checkRestored(ctx, all); err != nil {
+			return err
+		}
 		if err := c.admin.SetRoutes(ctx, merged, true /* confirm */); err != nil {
 			return c.wrap(err)
 		}

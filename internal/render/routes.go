@@ -83,7 +83,8 @@ func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
 		state = "unconfirmed"
 		remedy := "Run `lockstep routes sync`."
 		if len(m.Table.Routes) == 0 {
-			remedy = "Run `lockstep routes add` with its address at another cluster. If it is the first: `lockstep routes init --help`."
+			remedy = "If it has lost its data, wait until its old holders have stopped. " +
+				"Run `lockstep routes add` with its address at another cluster. If it is the first: `lockstep routes init --help`."
 		}
 		v.Findings = append(v.Findings, admin.Finding{
 			Critical: true, What: "Cluster " + m.Name + " is new, wiped or restored, and serves no path until it is confirmed.", Remedy: remedy,

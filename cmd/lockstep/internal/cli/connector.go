@@ -122,7 +122,7 @@ func (conn *Connector) Do(ctx context.Context, fn func(context.Context, *client.
 	ctx, cancel := context.WithTimeout(ctx, conn.Timeout)
 	defer cancel()
 	err = fn(ctx, c)
-	if conn.upToDate && errors.Is(err, client.ErrUnavailable) {
+	if conn.upToDate && errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ReasonMoving) {
 		return fmt.Errorf("%w: %w", errNeedsQuorum, err)
 	}
 	return err
