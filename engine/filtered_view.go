@@ -209,7 +209,7 @@ func (s *FilteredView) usageOf(record *session, seen *map[SessionID]usage) (u us
 // usages counts what each session holds and waits for at readable paths.
 func (s *FilteredView) usages() map[SessionID]usage {
 	seen := map[SessionID]usage{}
-	for path, l := range s.below(everything, "") {
+	for path, l := range s.readable(everything, "") {
 		for g := range l.holders.all() {
 			u := seen[g.session]
 			u.grants++
