@@ -15,6 +15,8 @@ func invalid(c *history.Command) bool {
 	switch c.Kind { //nolint:exhaustive // requests of sessions follow
 	case history.CommandBecomeLeader:
 		return c.Node == "" || len(c.Node) > maxNodeBytes || c.Term == 0
+	case history.CommandRequireRoutes:
+		return invalidNames(c)
 	case history.CommandTick:
 		return c.Term == 0
 	case history.CommandRaiseClusterVersion:
@@ -113,4 +115,31 @@ func validPath(path string) bool {
 	return !slices.ContainsFunc(segments(path), func(s string) bool {
 		return s == "" || s == "." || s == ".." || strings.ContainsFunc(s, unicode.IsControl)
 	})
+}
+
+// The model takes tables and lists of clusters as valid. Package routes has its own tests for their form.
+
+func invalidNames(c *history.Command) bool { return c.Federation == "" || c.Cluster == "" }
+func lacksRoutes(c *history.Command) bool  { return c.Table.Routes == "" }
+
+func invalidSpread(c *history.Command) bool {
+	return c.Path == "/redis" || !validRange(history.Range{Path: c.Path, Slots: Slots})
+}
+
+func invalidDrain(c *history.Command) bool {
+	return !validRange(c.Range) || c.To == "" || !within(c.For, 0, maxDrain)
+}
+
+func invalidCopy(c *history.Command) bool {
+	values := c.Values.Items()
+	for i, v := range values {
+		if !validPath(v.Path) || i > 0 && v.Path <= values[i-1].Path || len(v.Data) > maxValueBytes || (v.Data == "") != (v.Version == 0) {
+			return true
+		}
+	}
+	return !validRange(c.Range) || len(values) > maxCopiedValues
+}
+
+func validRange(r history.Range) bool {
+	return r == history.Range{Path: everything} || validPath(r.Path) && namespaceOf(r.Path) == r.Path && slotAfter(r) <= Slots
 }

@@ -16,6 +16,7 @@ import (
 // A session may have been lengthened, and its holds extended, so both last for the longest possible TTL.
 func (s *Service) Renew(e history.Epoch) {
 	s.lastToken = e.FirstToken - 1
+	s.unconfirm(e)
 	for id, x := range s.sessions {
 		if len(x.grants) == 0 {
 			delete(s.sessions, id)

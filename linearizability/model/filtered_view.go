@@ -28,7 +28,7 @@ func (v FilteredView) ReadsAnyBelow(prefix string) bool {
 // Locks is like Service.Locks.
 func (v FilteredView) Locks(prefix, after string, limit uint32) (locks []history.Lock, more bool) {
 	all, _ := v.service.Locks(prefix, after, 0)
-	return page(slices.DeleteFunc(all, func(l history.Lock) bool { return !v.Reads(l.Path) }), limit)
+	return page(slices.DeleteFunc(all, func(l history.Lock) bool { return !v.Reads(l.Path) || !v.service.table.serves(l.Path) }), limit)
 }
 
 // Waiters is like Service.Waiters. It shows requests as if they did not ask for anything at hidden paths.

@@ -79,7 +79,7 @@ func (s *Service) keys(c *history.Command, changed bool) history.Result {
 // ReadKeys returns the answer to a valid ChangeKeys that would change nothing now. Otherwise the result is zero.
 // ReadKeys does not look at receipts.
 func (s *Service) ReadKeys(c *history.Command) history.Result {
-	if r := s.unreadable(c); r.Reason != 0 {
+	if r := cmp.Or(s.unreadable(c), s.misrouted(nil, c)); r.Reason != 0 {
 		return r
 	}
 	changes := those(c.Keys.Items(), func(k history.KeyChange) bool { return k.Action != 0 })

@@ -9,7 +9,10 @@ import (
 // changeKeys makes all changes of a command or none. Its receipt says which.
 func (s *Service) changeKeys(c *history.Command) history.Result {
 	if r := s.receiptOf(c.SecretHash); r != nil {
-		return cmp.Or(s.unreadable(c), s.keys(c, r.reason == history.ReasonSecretReused))
+		if r.reason == history.ReasonSecretReused {
+			return cmp.Or(s.unreadable(c), s.keys(c, true /* changed */))
+		}
+		return cmp.Or(s.unreadable(c), s.misrouted(nil, c), s.keys(c, false /* changed */))
 	}
 	full := s.overMemory(c.Principal, memoryOfReceipt)
 	if r := s.ReadKeys(c); r.Kind != 0 {

@@ -59,6 +59,9 @@ func (s *Service) acquireLease(c *history.Command) history.Result {
 	var r history.Result
 	switch {
 	case x == nil:
+		if refusal := s.misroutedLease(c); refusal.Reason != 0 {
+			return refusal // without a receipt
+		}
 		if limit := s.overMemory(c.Principal, memoryOfLease); limit != "" {
 			return s.exhausted(limit)
 		}

@@ -64,6 +64,10 @@ const (
 	memoryOfLease   = 1536
 	memoryOfReceipt = 256
 
+	// maxDrain bounds a drain, and movingHint is the time after which it asks clients to try again.
+	maxDrain        = time.Minute
+	movingHint      = 50 * time.Millisecond
+	maxCopiedValues = 256
 	// ratePercent is r, the bound on clock rates from which the smallest grace period follows.
 	ratePercent = 1
 )

@@ -163,6 +163,9 @@ func (s *Service) holder(path string, token uint64) *grant {
 // missing records of the places.
 func (s *Service) floor(places []place) uint64 {
 	floor := uint64(0)
+	if s.table != nil { // other clusters may have granted the lock
+		floor = s.table.routes.Find(places[len(places)-1].path).Number
+	}
 	for _, p := range places {
 		l := s.lock(p.path)
 		floor = max(floor, l.base)

@@ -23,6 +23,13 @@ var requests = map[history.CommandKind]struct {
 	history.CommandSetACL:         {perform: (*Service).setACL, invalid: invalidACL, right: history.Admin},
 	history.CommandRevoke:         {perform: (*Service).revoke, invalid: invalidRevoke, right: history.Force},
 	history.CommandRevocationSeen: {perform: (*Service).revocationSeen, invalid: invalidNumber},
+	history.CommandInitRoutes:     {perform: (*Service).initRoutes, invalid: invalidNames, right: history.Admin},
+	history.CommandSetClusters:    {perform: (*Service).setClusters, right: history.Admin},
+	history.CommandSetRoutes:      {perform: (*Service).setRoutes, invalid: lacksRoutes, right: history.Admin},
+	history.CommandSpread:         {perform: (*Service).spread, invalid: invalidSpread, right: history.Admin},
+	history.CommandDrain:          {perform: (*Service).keepDrain, invalid: invalidDrain, right: history.Admin},
+	history.CommandCopyValues:     {perform: (*Service).copyValues, invalid: invalidCopy, right: history.Admin},
+	history.CommandGiveRange:      {perform: (*Service).giveRange, invalid: invalidNumber, right: history.Admin},
 }
 
 // request executes each request of a session once. A retry with the same sequence gets the same
@@ -54,10 +61,10 @@ func (s *Service) request(c *history.Command) history.Result {
 	if x.left {
 		return s.refuse(history.ReasonSessionSuperseded)
 	}
-	var result history.Result
+	result := s.misrouted(x, c)
 	if missing := s.missingRight(x, c); missing != "" {
 		result = s.refuseFor(history.ReasonForbidden, missing)
-	} else {
+	} else if result.Reason == 0 {
 		result = requests[c.Kind].perform(s, x, c)
 	}
 	if result.Kind == history.ResultRefused && result.Reason == history.ReasonInvalid {

@@ -110,7 +110,8 @@ func (s *Service) missingRight(x *session, c *history.Command) string {
 		if g := s.holder(c.Path, c.Token); g != nil && g.session == s.nobody && g.maker == x.principal {
 			return "" // it left the lock behind
 		}
-	case history.CommandSetACL:
+	case history.CommandSetACL, history.CommandInitRoutes, history.CommandSetClusters, history.CommandSetRoutes, history.CommandSpread,
+		history.CommandDrain, history.CommandCopyValues, history.CommandGiveRange:
 		path = everything
 	}
 	if right == 0 || s.acl.May(x.principal, right, path) {

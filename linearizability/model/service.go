@@ -56,6 +56,11 @@ type Service struct {
 	soonest time.Duration
 
 	changes []history.Change
+
+	// table is nil without a federation. copies has the number of the last copy of values into each range.
+	table  *table
+	drain  drain
+	copies map[history.Range]uint64
 }
 
 // New returns a service that has applied no entry. Zero limits mean the defaults.
@@ -63,7 +68,7 @@ func New(limits history.Limits) *Service {
 	return &Service{
 		limits: withDefaults(limits), sessions: make(map[uint64]*session), locks: make(map[string]*lock),
 		rules: make(map[string]rules), pendingChecks: make(map[history.Outer]*pendingCheck),
-		nobody: &session{state: history.SessionExpired},
+		nobody: &session{state: history.SessionExpired}, copies: make(map[history.Range]uint64),
 	}
 }
 
@@ -85,6 +90,7 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 			x.takeoverWaitFrom, x.fresh = s.now, false
 		}
 	}
+	s.lapseDrain()
 	s.moves = int(s.limits.MovesPerEntry)
 	s.step(s.settle)
 	s.step(s.fireDue)
@@ -136,6 +142,8 @@ func (s *Service) execute(c *history.Command) history.Result {
 			return s.refuse(history.ReasonStaleTerm)
 		}
 		return s.decision(c)
+	case history.CommandRequireRoutes:
+		return s.putTable(s.nobody, everything, s.tableFor(c), 0 /* counter */)
 	case history.CommandOpenSession:
 		return s.open(c)
 	case history.CommandTakeOver:

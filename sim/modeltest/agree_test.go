@@ -28,7 +28,8 @@ func TestProp_ModelAnswersAsTheEngineDoes(t *testing.T) {
 	agree(t, 1977, mix{}, happened) // a cycle closes through a namespace that does not detect deadlocks
 	// The numbers of the kinds have gaps. A number without a name is not a kind.
 	for k := history.ChangeLeadershipBegan; k != 0; k++ {
-		require.True(t, unnamed(k) || k == history.ChangeACLSet || happened[k.String()] > 0, "no %v in all the worlds", k)
+		elsewhere := k == history.ChangeACLSet || k == history.ChangeRoutesSet
+		require.True(t, unnamed(k) || elsewhere || happened[k.String()] > 0, "no %v in all the worlds", k)
 	}
 	for r := history.ReasonSessionUnknown; r != 0; r++ {
 		require.True(t, unnamed(r) || r >= history.ReasonForbidden || happened[r.String()] > 0, "nothing was refused for %v", r)
@@ -75,8 +76,8 @@ func historyLimits(l engine.Limits) history.Limits {
 }
 
 // mix says what else a log has: one request in acls changes rights, one command in leases concerns a lease, and one in keys
-// concerns keys. 0 means none.
-type mix struct{ acls, leases, keys int }
+// concerns keys. One request in moves is that of a mover. 0 means none.
+type mix struct{ acls, leases, keys, moves int }
 
 // agree applies a random log.
 func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
@@ -96,6 +97,9 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 		e, m = engine.New(engine.Config{Limits: limits, Epoch: 1}), model.New(same)
 	}
 	w.keys, w.key = with.keys, m.Key
+	if with.moves > 0 {
+		w.federate(with.moves, func() *engine.Engine { return e })
+	}
 	for index := uint64(1); index < 400; index++ {
 		entry := w.entry(index)
 		out := e.Apply(entry)
@@ -115,7 +119,7 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 			want := neutral.To[history.Result](r)
 			want.Detail = "" // the model has no error texts
 			want.Links, results[i].Links = history.VictimOf(want.Links), history.VictimOf(results[i].Links)
-			if want.Reason == history.ReasonLockout {
+			if want.Reason == history.ReasonLockout || want.Reason == history.ReasonRoutes {
 				want.Limit = "" // a sentence for the operator
 			}
 			if want != results[i] {
@@ -140,6 +144,7 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 		}
 		w.note(entry.Commands, out.Results)
 		w.heard(out.Events)
+		routesAgree(t, where("table", 0), e, m)
 		if with.keys > 0 {
 			dryRunAgrees(t, where("foresight", 0), w.changeKeys(pick(w, w.people...)), e, m)
 		}
@@ -147,7 +152,7 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 			e = restored(t, e, limits)
 		}
 		if renewals.IntN(100) == 0 {
-			number := e.Epoch() + 1 + renewals.Uint64N(3)
+			number := max(e.Epoch(), engine.EpochOf(e.LastToken())) + 1 + renewals.Uint64N(3)
 			e = renewed(t, e, limits, number)
 			m.Renew(history.Epoch{Number: number, FirstToken: uint64(engine.FirstToken(number)), Lengthening: 2, Hold: time.Second})
 			readsAgree(t, fmt.Sprintf("seed %d epoch %d", seed, number), renewals, e, m)

@@ -48,6 +48,9 @@ type world struct {
 	keys    int
 	key     func(path string) history.KeyState
 	changes []*engine.ChangeKeys
+	// moves is n if one request in n is that of a mover, and 0 for none. engine returns the state after the last entry.
+	moves  int
+	engine func() *engine.Engine
 }
 
 type held struct {
@@ -172,6 +175,9 @@ func (w *world) outers() (outers []engine.Outer) {
 
 func (w *world) request(p *person) engine.Command {
 	r := w.header(p)
+	if w.moves > 0 && w.chance(w.moves) {
+		return w.move(r)
+	}
 	if r.Sequence > 1 && w.chance(9) {
 		return w.revocationOrTTL(r)
 	}

@@ -34,6 +34,7 @@ var renamed = map[string]string{
 	"Rule.Verbs":        "Rights",
 	"Cancelled.Outcome": "Cancel",
 	"Refused.Holder":    "Grant",
+	"Range.Prefix":      "Path",
 	"Waiter.ID":         "Waiter",
 	"SessionInfo.ID":    "Session",
 }

@@ -1,0 +1,63 @@
+package model
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"lockstep/linearizability/history"
+)
+
+// copyValues writes or deletes values in the range of another cluster.
+func (s *Service) copyValues(_ *session, c *history.Command) history.Result {
+	if !s.table.isConfirmed() || s.outdated(c) {
+		return s.refuse(history.ReasonRoutes)
+	}
+	locks, bytes := len(s.locks), s.usageBy(func(string) bool { return true }).Values
+	for _, v := range c.Values.Items() {
+		if s.locks[v.Path] == nil && v.Data != "" {
+			locks++
+		}
+		bytes += len(v.Data) - len(cmp.Or(s.locks[v.Path], &lock{}).value.Data)
+	}
+	switch {
+	case locks > int(s.limits.Locks):
+		return s.exhausted(limitLocks)
+	case bytes > int(s.limits.ValueBytes):
+		return s.exhausted(limitValues)
+	}
+	s.copies[c.Range] = c.Number
+	s.forgetCopies()
+	for _, v := range c.Values.Items() {
+		l := s.lock(v.Path)
+		l.value = history.Value{Data: v.Data, Version: v.Version}
+		l.writer = v.Principal
+		s.lastToken = max(s.lastToken, v.Version)
+		s.collect(l)
+	}
+	return s.done()
+}
+
+// outdated reports whether the range of a copy has arrived or moved on, or whether a later copy has covered one of its paths.
+func (s *Service) outdated(c *history.Command) bool {
+	all := s.table.routes
+	for _, v := range c.Values.Items() {
+		if !all.contains(c.Range, v.Path) {
+			return true
+		}
+		for r, number := range s.copies {
+			if number > c.Number && all.contains(r, v.Path) {
+				return true
+			}
+		}
+	}
+	return s.copies[c.Range] > c.Number ||
+		slices.ContainsFunc(all.in(c.Range), func(o Owner) bool { return s.table.owns(o) || o.Number > c.Number })
+}
+
+// forgetCopies forgets the numbers that all routes of their ranges have reached.
+func (s *Service) forgetCopies() {
+	maps.DeleteFunc(s.copies, func(r history.Range, number uint64) bool {
+		return !slices.ContainsFunc(s.table.routes.in(r), func(o Owner) bool { return o.Number < number })
+	})
+}

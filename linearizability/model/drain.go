@@ -1,0 +1,130 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"lockstep/linearizability/history"
+)
+
+// drain keeps new requests out of a range that is about to move. It is zero if there is none.
+type drain struct {
+	of     history.Range
+	to     string
+	number uint64
+	until  time.Duration
+}
+
+// use is a path that a command needs. A drain refuses only new ones.
+type use struct {
+	path  string
+	isNew bool
+}
+
+// misrouted refuses a command whose paths the cluster may not serve now. Otherwise the result is zero. x is nil without a session.
+func (s *Service) misrouted(x *session, c *history.Command) history.Result {
+	if s.table == nil {
+		return history.Result{}
+	}
+	var uses []use
+	switch c.Kind { //nolint:exhaustive // the others have no path, or need a grant, which never moves
+	case history.CommandAcquire:
+		for _, want := range append([]history.LockRequest{{Path: c.Path}}, c.And.Items()...) {
+			uses = append(uses, use{want.Path, cmp.Or(s.locks[want.Path], &lock{}).of(x, c.Owner) == nil})
+		}
+	case history.CommandSetValue:
+		uses = append(uses, use{c.Path, c.Token == 0})
+	case history.CommandChangeKeys:
+		for _, k := range c.Keys.Items() {
+			uses = append(uses, use{k.Path, k.Action == history.KeyPut && k.Token == 0})
+		}
+	case history.CommandRevoke:
+		if len(cmp.Or(s.locks[c.Path], &lock{}).holders) == 0 {
+			uses = append(uses, use{path: c.Path})
+		}
+	}
+	return s.refuseUses(uses...)
+}
+
+// misroutedLease is misrouted for a new lease. A caller without the right learns nothing of the routes.
+func (s *Service) misroutedLease(c *history.Command) history.Result {
+	requested := append(c.And.Items(), history.LockRequest{Path: c.Path})
+	if !s.mayWait(&waiter{session: &session{principal: c.Principal}, requested: requested}) {
+		return history.Result{}
+	}
+	return s.misrouted(nil, acquireOf(c))
+}
+
+func (s *Service) refuseUses(uses ...use) history.Result {
+	t := s.table
+	for i, u := range uses {
+		first := uses[0].path
+		slotted := t.routes.of(namespaceOf(first)).spread || t.routes.of(namespaceOf(u.path)).spread
+		switch owner := t.routes.Find(u.path).Cluster; {
+		case i == 0 && owner != "" && owner != t.cluster:
+			return s.refuseFor(history.ReasonMoved, owner)
+		case !t.confirmed:
+			return s.moving("unconfirmed", retryHint)
+		case t.routes.of(u.path).spread:
+			return s.refuse(history.ReasonSpread)
+		case owner != t.cluster, slotted && (namespaceOf(first) != namespaceOf(u.path) || Slot(first) != Slot(u.path)):
+			return s.refuse(history.ReasonApart)
+		}
+	}
+	if s.drain.number != 0 && slices.ContainsFunc(uses, func(u use) bool { return u.isNew && t.routes.contains(s.drain.of, u.path) }) {
+		return s.moving("", movingHint)
+	}
+	return history.Result{}
+}
+
+func (s *Service) moving(why string, hint time.Duration) history.Result {
+	r := s.refuseFor(history.ReasonMoving, why)
+	r.RetryAfter = hint
+	return r
+}
+
+// mayGive reports whether the cluster owns a whole range, and another one may take it.
+func (s *Service) mayGive(r history.Range, to string) bool {
+	t := s.table
+	if t == nil || to == t.cluster || t.routes.of(r.Path).spread != (r.Slots != 0) {
+		return false
+	}
+	target, known := t.clusters[to]
+	return known && target.Stage%stages == stageActive && len(those(t.routes.in(r), t.owns)) == len(t.routes.in(r))
+}
+
+// keepDrain begins, prolongs or ends the drain.
+func (s *Service) keepDrain(_ *session, c *history.Command) history.Result {
+	refusal := s.refuse(history.ReasonRoutes)
+	switch {
+	case c.Number != 0 && c.Number != s.drain.number, !s.mayGive(c.Range, c.To):
+		return refusal
+	case s.drain.number == 0:
+		s.lastToken++
+		s.drain = drain{of: c.Range, to: c.To, number: s.lastToken}
+	case s.drain.of != c.Range || s.drain.to != c.To:
+		refusal.RetryAfter = s.drain.until - s.now
+		return refusal
+	}
+	r := history.Result{Kind: history.ResultDrained, Number: s.drain.number, Position: s.position()}
+	s.drain.until = s.now + c.For
+	s.lapseDrain()
+	return r
+}
+
+func (s *Service) lapseDrain() {
+	if s.drain.until <= s.now {
+		s.drain = drain{}
+	}
+}
+
+// giveRange routes the drained range to its target. The leader, and not the log, has decided that it is idle.
+func (s *Service) giveRange(x *session, c *history.Command) history.Result {
+	if c.Number != s.drain.number {
+		return s.refuse(history.ReasonRoutes)
+	}
+	next := s.table.clone()
+	next.routes.put(s.drain.of, Owner{s.drain.to, s.lastToken + 1})
+	return s.putTable(x, s.drain.of.Path, next, 0 /* counter */)
+}

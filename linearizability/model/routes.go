@@ -1,0 +1,132 @@
+package model
+
+import (
+	"cmp"
+	"maps"
+	"strings"
+
+	"lockstep/linearizability/history"
+)
+
+// Slots is the number of slots of a namespace.
+const Slots = 256
+
+// Routes has the owner of each slot, for "/" and for the namespaces that differ from it. It is empty if no owner is known.
+type Routes map[string]*division
+
+// division has the owners of one namespace. They are all equal unless it is spread.
+type division struct {
+	spread bool
+	slots  [Slots]Owner
+}
+
+// Owner is the cluster to which a route leads, with the number of the route.
+type Owner struct {
+	Cluster string
+	Number  uint64
+}
+
+// RoutesOf returns the routes of a valid table.
+func RoutesOf(t history.RouteTable) Routes {
+	all := Routes{}
+	for _, r := range t.Routes.Items() {
+		all.put(r.Range, Owner{r.Cluster, r.Number})
+	}
+	return all
+}
+
+// Find returns the owner of a path.
+func (rs Routes) Find(path string) Owner { return rs.At(namespaceOf(path), Slot(path)) }
+
+// At returns the owner of one slot of a namespace.
+func (rs Routes) At(namespace string, slot int) Owner { return rs.of(namespace).slots[slot] }
+
+// Equal reports whether both have the same routes.
+func (rs Routes) Equal(others Routes) bool {
+	return maps.EqualFunc(rs, others, func(a, b *division) bool { return *a == *b })
+}
+
+func (rs Routes) of(namespace string) *division {
+	if len(rs) == 0 {
+		return new(division)
+	}
+	return cmp.Or(rs[namespace], rs[everything])
+}
+
+// in returns the owners of the slots of a range.
+func (rs Routes) in(r history.Range) []Owner { return rs.of(r.Path).slots[r.First:slotAfter(r)] }
+
+func slotAfter(r history.Range) uint32 { return r.First + cmp.Or(r.Slots, Slots) }
+
+// put gives a range another owner. It changes no division, because copies of the map share them.
+func (rs Routes) put(r history.Range, to Owner) {
+	d := *rs.of(r.Path)
+	d.spread = r.Slots != 0
+	for slot := r.First; slot < slotAfter(r); slot++ {
+		d.slots[slot] = to
+	}
+	rs[r.Path] = &d
+}
+
+// contains reports whether a range has a path. "/" has the namespaces without routes of their own.
+func (rs Routes) contains(r history.Range, path string) bool {
+	if r.Path == everything {
+		return rs[namespaceOf(path)] == nil
+	}
+	return namespaceOf(path) == r.Path && Slot(path) >= int(r.First) && Slot(path) < int(slotAfter(r))
+}
+
+func (rs Routes) highest() (number uint64) {
+	for _, d := range rs {
+		number = max(number, d.highest())
+	}
+	return number
+}
+
+func (d *division) highest() (number uint64) {
+	for _, o := range d.slots {
+		number = max(number, o.Number)
+	}
+	return number
+}
+
+// merge gives each slot the owner with the higher number. The side with the highest number says whether a namespace is spread.
+func (rs Routes) merge(others Routes) Routes {
+	merged := maps.Clone(rs)
+	maps.Copy(merged, others)
+	for namespace := range merged {
+		mine, theirs := rs.of(namespace), others.of(namespace)
+		d := *mine
+		d.spread = mine.spread && mine.highest() >= theirs.highest() || theirs.spread && theirs.highest() >= mine.highest()
+		for slot, o := range theirs.slots {
+			if len(rs) == 0 || o.Number > d.slots[slot].Number {
+				d.slots[slot] = o
+			}
+			if !d.spread {
+				d.slots[slot] = d.slots[0]
+			}
+		}
+		merged[namespace] = &d
+	}
+	return merged
+}
+
+// Slot returns the slot of a path: that of its second segment in a Redis Cluster, divided by 64.
+func Slot(path string) int {
+	key := append(segments(path), "")[1]
+	if open := strings.IndexByte(key, '{'); open >= 0 {
+		if length := strings.IndexByte(key[open+1:], '}'); length > 0 {
+			key = key[open+1:][:length]
+		}
+	}
+	rest := 0 // of the division by the polynomial of CRC-16/XMODEM
+	for _, b := range []byte(key + "\x00\x00") {
+		for bit := 7; bit >= 0; bit-- {
+			rest = rest<<1 | int(b>>bit&1)
+			if rest >= 1<<16 {
+				rest ^= 0x11021
+			}
+		}
+	}
+	return rest % 16384 / 64
+}

@@ -1,0 +1,175 @@
+package model
+
+import (
+	"maps"
+	"slices"
+
+	"lockstep/linearizability/history"
+)
+
+// table is what a cluster knows of its federation. The model has no limits on its size.
+type table struct {
+	federation, cluster string
+	confirmed           bool
+	clusters            map[string]history.FederatedCluster
+	routes              Routes
+}
+
+// A cluster's stage, modulo stages, is its state.
+const stageActive, stageRemoved, stages = 0, 2, 3
+
+// Routes returns the cluster's routes, and whether they are confirmed. The caller must not change them.
+func (s *Service) Routes() (all Routes, confirmed bool) {
+	if s.table == nil {
+		return nil, false
+	}
+	return s.table.routes, s.table.confirmed
+}
+
+func (t *table) clone() *table {
+	next := *t
+	next.clusters = maps.Clone(t.clusters)
+	next.routes = maps.Clone(t.routes)
+	return &next
+}
+
+func (t *table) owns(o Owner) bool { return t != nil && t.confirmed && o.Cluster == t.cluster }
+
+// serves reports whether the cluster serves a path. Without a table, it serves all.
+func (t *table) serves(path string) bool { return t == nil || t.owns(t.routes.Find(path)) }
+
+func (t *table) isConfirmed() bool { return t != nil && t.confirmed }
+
+// agrees reports whether two tables have the same clusters in the same epochs and stages.
+func (t *table) agrees(other *table) bool {
+	return maps.EqualFunc(t.clusters, other.clusters, func(a, b history.FederatedCluster) bool {
+		return a.Epoch == b.Epoch && a.Stage == b.Stage
+	})
+}
+
+// learn keeps the latest of what is known about each cluster.
+func (t *table) learn(news ...history.FederatedCluster) {
+	for _, c := range news {
+		old := t.clusters[c.Name]
+		c.Epoch = max(c.Epoch, old.Epoch)
+		c.Stage = max(c.Stage, old.Stage)
+		if old.Revision > c.Revision || old.Revision == c.Revision && slices.Compare(old.Addresses.Items(), c.Addresses.Items()) > 0 {
+			c.Addresses, c.Revision = old.Addresses, old.Revision
+		}
+		t.clusters[c.Name] = c
+	}
+}
+
+// tableFor returns a copy of the table, or the empty one that a command describes.
+func (s *Service) tableFor(c *history.Command) *table {
+	if s.table != nil {
+		return s.table.clone()
+	}
+	self := map[string]history.FederatedCluster{c.Cluster: {Name: c.Cluster, Epoch: s.lastToken + 1}}
+	return &table{federation: c.Federation, cluster: c.Cluster, clusters: self, routes: Routes{}}
+}
+
+// initRoutes makes the cluster the owner of all paths, unless it knows of a route or of another cluster.
+func (s *Service) initRoutes(x *session, c *history.Command) history.Result {
+	next := s.tableFor(c)
+	if next.federation != c.Federation || len(next.routes) > 0 || len(next.clusters) > 1 {
+		return s.refuse(history.ReasonRoutes)
+	}
+	next.confirmed = true
+	next.routes.put(history.Range{Path: everything}, Owner{Cluster: next.cluster})
+	return s.putTable(x, everything, next, 0 /* counter */)
+}
+
+// setClusters refuses the news that the cluster has a successor, or that it is removed although it owns something.
+func (s *Service) setClusters(x *session, c *history.Command) history.Result {
+	if s.table == nil || s.table.federation != c.Federation {
+		return s.refuse(history.ReasonRoutes)
+	}
+	next := s.table.clone()
+	next.learn(c.Clusters.Items()...)
+	self, owner := next.clusters[next.cluster], false
+	for _, d := range next.routes {
+		owner = owner || slices.ContainsFunc(d.slots[:], next.owns)
+	}
+	if self.Epoch != s.table.clusters[next.cluster].Epoch || owner && self.Stage%stages == stageRemoved {
+		return s.refuse(history.ReasonRoutes)
+	}
+	return s.putTable(x, everything, next, 0 /* counter */)
+}
+
+// setRoutes merges routes. It takes no path from the cluster, and draws a new number for those that arrive.
+func (s *Service) setRoutes(x *session, c *history.Command) history.Result {
+	old, told := s.table, &table{clusters: map[string]history.FederatedCluster{}, routes: RoutesOf(c.Table)}
+	told.learn(c.Table.Clusters.Items()...)
+	switch {
+	case old == nil || old.federation != c.Table.Federation || !old.agrees(told):
+		return s.refuse(history.ReasonRoutes)
+	case c.Confirm && old.confirmed:
+		return s.done()
+	case !c.Confirm && (!old.confirmed || !c.Table.Confirmed):
+		return s.refuse(history.ReasonRoutes)
+	}
+	next, counter := old.clone(), max(s.lastToken, c.Table.Counter, told.routes.highest())
+	next.confirmed = true
+	next.routes = old.routes.merge(told.routes)
+	for namespace, d := range next.routes {
+		for slot, o := range d.slots {
+			switch before := old.routes.At(namespace, slot); {
+			case old.owns(before) && o != before:
+				return s.refuse(history.ReasonRoutes)
+			case !old.owns(before) && next.owns(o):
+				d.slots[slot].Number = counter + 1
+			}
+		}
+	}
+	return s.putTable(x, everything, next, counter)
+}
+
+// spread divides a namespace into slots, unless it is in use itself.
+func (s *Service) spread(x *session, c *history.Command) history.Result {
+	if !s.table.isConfirmed() {
+		return s.refuse(history.ReasonRoutes)
+	}
+	if s.table.routes.of(c.Path).spread {
+		return s.done()
+	}
+	if r := s.refuseUses(use{c.Path, true}); r.Reason != 0 {
+		return r
+	}
+	if _, used := s.Lock(c.Path); used {
+		return s.refuse(history.ReasonRoutes)
+	}
+	next := s.table.clone()
+	next.routes.put(history.Range{Path: c.Path, Slots: Slots}, next.routes.Find(c.Path))
+	return s.putTable(x, c.Path, next, 0 /* counter */)
+}
+
+// putTable replaces the table if the new one differs. Later tokens are then above counter and all numbers of routes.
+func (s *Service) putTable(x *session, path string, next *table, counter uint64) history.Result {
+	maps.DeleteFunc(next.routes, func(namespace string, d *division) bool {
+		return namespace != everything && *d == *next.routes[everything]
+	})
+	old := s.table
+	if old != nil && old.confirmed == next.confirmed && maps.Equal(old.clusters, next.clusters) && old.routes.Equal(next.routes) {
+		return s.done()
+	}
+	s.table = next
+	s.lastToken = max(s.lastToken, counter, next.routes.highest())
+	if s.drain.number != 0 && (!old.agrees(next) || !s.mayGive(s.drain.of, s.drain.to)) {
+		s.drain = drain{}
+	}
+	s.forgetCopies()
+	s.change(history.Change{Kind: history.ChangeRoutesSet, Path: path, Session: x.id, Name: x.principal})
+	return s.done()
+}
+
+// unconfirm lets a restored cluster serve no path.
+func (s *Service) unconfirm(e history.Epoch) {
+	if s.table == nil {
+		return
+	}
+	s.table.confirmed = false
+	s.table.learn(history.FederatedCluster{Name: s.table.cluster, Epoch: e.FirstToken})
+	s.drain = drain{}
+	clear(s.copies)
+}

@@ -1,0 +1,146 @@
+package modeltest
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"lockstep/engine"
+	"lockstep/engine/routes"
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/model"
+	"lockstep/sim/neutral"
+)
+
+// federate makes the world that of cluster a, beside b and c.
+func (w *world) federate(moves int, current func() *engine.Engine) {
+	w.moves, w.engine = moves, current
+	w.paths = append(w.paths, "/s/1", "/s/x{1}", "/s/1/y", "/s/2", "/s/{}3")
+}
+
+// move returns a command for the table or for a move. It mostly fits the state after the last entry.
+func (w *world) move(r engine.Request) engine.Command {
+	e, name := w.engine(), "f"
+	table, d := e.Routes(), e.Draining()
+	if table != nil && w.chance(10) {
+		name = "g"
+	}
+	switch n := w.rng.IntN(20); {
+	case table == nil || n == 0:
+		return pick[engine.Command](w,
+			&engine.RequireRoutes{Federation: name, Cluster: "a"}, &engine.InitRoutes{Request: r, Federation: name, Cluster: pick(w, "a", "a", "")})
+	case len(table.Clusters) == 1 || n == 1:
+		return &engine.SetClusters{Request: r, Federation: name, Clusters: routes.Clusters{w.news(table)}}
+	case n < 6 || !table.Confirmed && w.chance(2):
+		return &engine.SetRoutes{Request: r, Table: w.otherTable(*table, name), Confirm: table.Confirmed == w.chance(8)}
+	case n < 8:
+		return &engine.Spread{Request: r, Path: pick(w, "/s", "/s", "/a", "/b", pick(w, "/", "/redis", "/a/b"))}
+	case n < 12:
+		return w.copyValues(r, table)
+	case n < 13 || n < 17 && d.Number != 0:
+		return &engine.GiveRange{Request: r, Number: pick(w, d.Number, d.Number, d.Number, w.recentToken())}
+	case d.Number == 0 || w.chance(3):
+		d = engine.Draining{Range: w.someRange(table), To: pick(w, table.Clusters...).Name, Number: pick(w, 0, 0, 0, w.recentToken())}
+	}
+	length := pick(w, 0, time.Second, 5*time.Second, time.Minute, time.Minute, time.Minute+1)
+	return &engine.Drain{Request: r, Range: d.Range, To: d.To, Number: d.Number, For: length}
+}
+
+func (w *world) recentToken() engine.Token {
+	return max(w.engine().LastToken(), 5) - 4 + engine.Token(w.rng.IntN(12))
+}
+
+func (w *world) news(table *routes.Table) routes.Cluster {
+	name := pick(w, "a", "b", "b", "c")
+	c, _ := table.Clusters.Find(name)
+	return routes.Cluster{
+		Name: name, Epoch: c.Epoch + pick[uint64](w, 0, 0, 1), Stage: c.Stage + pick[uint32](w, 0, 0, 0, 0, 1, 2),
+		Addresses: []string{pick(w, "x:1", "y:1")}, Revision: w.rng.Uint32N(3),
+	}
+}
+
+func (w *world) someRange(table *routes.Table) routes.Range {
+	path := pick(w, w.paths...)
+	switch r := (routes.Range{Prefix: routes.Namespace(path)}); {
+	case w.chance(5):
+		return routes.Range{Prefix: routes.Root}
+	case table.Routes.IsSpread(r.Prefix) == w.chance(10):
+		return r
+	default:
+		r.Slots = pick[uint32](w, 1, 16, 128)
+		r.First = routes.Slot(path) / r.Slots * r.Slots
+		return r
+	}
+}
+
+// otherTable returns a table in which a range has moved. Some are from before a namespace was spread, or from another epoch.
+func (w *world) otherTable(table routes.Table, federation string) routes.Table {
+	owner := func() string { return pick(w, "a", pick(w, table.Clusters...).Name) }
+	if len(table.Routes) == 0 || w.chance(6) {
+		table.Routes = routes.Routes{{Range: routes.Range{Prefix: routes.Root}, Cluster: owner(), Number: pick(w, 0, uint64(w.recentToken()))}}
+	}
+	table.Routes = table.Routes.With(routes.Route{Range: w.someRange(&table), Cluster: owner(), Number: uint64(w.recentToken())})
+	if w.chance(8) {
+		table.Clusters = table.Clusters.Merge(w.news(&table))
+	}
+	table.Federation = federation
+	table.Confirmed = !w.chance(10)
+	table.Counter = uint64(w.recentToken())
+	return table
+}
+
+func (w *world) copyValues(r engine.Request, table *routes.Table) engine.Command {
+	c := &engine.CopyValues{Request: r, Range: w.someRange(table), Number: w.recentToken()}
+	for _, path := range slices.Sorted(slices.Values(w.paths)) {
+		if table.Routes.Contains(c.Range, path) && w.chance(2) || w.chance(60) {
+			v := engine.CopiedValue{Path: path, Data: pick(w, "", "a", "bbb"), Principal: w.principalOf(pick(w, w.people...))}
+			if v.Data != "" || w.chance(20) {
+				v.Version = engine.Version(w.recentToken())
+			}
+			c.Values = append(c.Values, v)
+		}
+	}
+	return c
+}
+
+func routesAgree(t *testing.T, where string, e *engine.Engine, m *model.Service) {
+	t.Helper()
+	want := neutral.To[history.RouteTable](e.Routes())
+	if all, confirmed := m.Routes(); confirmed != want.Confirmed || !all.Equal(model.RoutesOf(want)) {
+		t.Fatalf("%s: the model does not have the table %+v", where, want)
+	}
+}
+
+// TestProp_ModelKnowsTheSameRoutes applies logs in which ranges come and go, while sessions, leases and keys use them.
+func TestProp_ModelKnowsTheSameRoutes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("not with -short: a long search of a single goroutine")
+	}
+	happened := make(map[string]int)
+	for seed := range uint64(80) {
+		agree(t, 40_000+seed, mix{acls: []int{0, 0, 0, 20}[seed%4], leases: 12, keys: 12, moves: 3}, happened)
+	}
+	for commands, answers := range map[string]string{
+		"acquire acquire-lease change-keys":                                 "moved moving apart spread",
+		"set-value revoke spread":                                           "moved moving",
+		"init-routes set-clusters set-routes spread copy-values give-range": "done routes",
+		"copy-values": "resource-exhausted invalid",
+		"drain":       "drained routes invalid forbidden",
+	} {
+		for command := range strings.FieldsSeq(commands) {
+			for answer := range strings.FieldsSeq(answers) {
+				assert.Positive(t, happened[command+" "+answer], "never happened: %s %s", command, answer)
+			}
+		}
+	}
+}
+
+func TestModelKnowsTheSameSlots(t *testing.T) {
+	assert.Equal(t, 0x31C3/64, model.Slot("/s/123456789"), "the example of the Redis Cluster specification")
+	for _, key := range []string{"", "/1", "/1/2", "/{1}", "/a{1}{2}", "/{}{1}", "/{{1}}", "/}{", "/{1/2}", "/ä"} {
+		assert.EqualValues(t, routes.Slot("/s"+key), model.Slot("/s"+key), key)
+	}
+}
