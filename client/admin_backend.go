@@ -110,7 +110,7 @@ func (b adminBackend) Status(ctx context.Context, endpoint string) (*lockstepv1.
 		return read(ctx, c, "status", "", readOptions{}, frame, (*lockstepv1.NodeFrame).GetStatus)
 	}
 	n, err := c.links[0].openWithRetry(ctx, endpoint, false /* ignoreEpoch */)
-	if errors.Is(err, errIdleEpoch) { // the status says what a restored node waits for
+	if errors.Is(err, errIdleEpoch) || errors.Is(err, errEmptyNode) { // the status says what such a node waits for
 		n, err = c.links[0].openWithRetry(ctx, endpoint, true /* ignoreEpoch */)
 	}
 	if err != nil {

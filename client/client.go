@@ -287,6 +287,9 @@ func (c *Client) hello() *lockstepv1.Hello {
 // errIdleEpoch is returned by noteWelcome for a node whose newer epoch has not been proven.
 var errIdleEpoch = errors.New("no cluster is serving in the node's epoch yet")
 
+// errEmptyNode is returned by noteWelcome for a node of no cluster, if the client has known one.
+var errEmptyNode = errors.New("has no data of the cluster, because its disk is new or wiped: see `lockstep status`")
+
 // noteWelcome stores what a node's Welcome says, or refuses the node. A newer epoch ends every
 // session of older epochs. A node with an older epoch has missed a restore and must not be used.
 //
@@ -322,6 +325,10 @@ func (c *Client) noteWelcome(w *lockstepv1.Welcome) error {
 			c.leader = w.GetLeader() // it can say more
 		}
 		return fmt.Errorf("node %s is in epoch %d, but this client uses epoch %d: %w", w.GetNode(), w.GetEpoch(), c.epoch, errIdleEpoch)
+	}
+	if !restored && c.clusterID != "" && w.GetClusterId() == "" { // it may yet form another cluster, and the connection would lead there
+		defer c.mu.Unlock()
+		return fmt.Errorf("node %s %w", w.GetNode(), errEmptyNode)
 	}
 	if restored {
 		c.clusterID = "" // a restored cluster is formed again, with a new ID
