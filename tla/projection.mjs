@@ -11,6 +11,7 @@ export const lines = {
   call: clients, return: clients, request: clients, answer: clients, valid: clients, act: clients, session: clients, watch: clients,
   applied: nodes, role: nodes, process: nodes, phase: nodes, impairment: nodes, members: nodes, transfer: nodes,
   disk: 'the oracle ONE judges who may take part with which disk', part: 'the oracle ONE judges who may take part with which disk',
+  loss: 'only federations have it, and their runs are not traced',
   epoch: 'the traces end there: the specifications describe one epoch',
   clock: 'the oracle HELD judges how clients react to a wall clock that was set',
 };
@@ -26,6 +27,7 @@ export const elsewhere = {
   'value-cleared': 'the value went with a grant, or its lock is left out',
   'ttl-changed': 'LockEngine does not know the TTL',
   'acl-set': 'the oracle RIGHTS judges who may do what',
+  'routes-set': 'the oracle OWNER judges which cluster serves a path',
 };
 
 const locks = 'LockEngine has it';
@@ -41,6 +43,7 @@ export const besideSessions = {
   revoking: 'Revocation has it',
   'value-set': 'a value goes with a lock', 'value-cleared': 'a value goes with a lock',
   'acl-set': 'the oracle RIGHTS judges who may do what',
+  'routes-set': 'the oracle OWNER judges which cluster serves a path',
 };
 
 // A refusal because of other holders or waiters is a step of LockEngine.
@@ -54,6 +57,7 @@ const senseless = 'the request is invalid';
 const rules = 'it contradicts the policy of its namespace, which LockEngine does not know';
 const rights = 'the oracle RIGHTS judges who may do what';
 const leases = 'Lease has it';
+const routes = 'Move has it';
 export const refusals = {
   'session-unknown': sessions, 'session-expired': sessions, 'session-superseded': sessions, 'not-yours': sessions, 'ttl-changed': sessions,
   'sequence-acknowledged': retries, 'sequence-window': retries, 'sequence-reused': retries, cancelled: retries,
@@ -64,6 +68,7 @@ export const refusals = {
   permits: rules, 'namespace-in-use': rules, 'namespace-rules': rules,
   forbidden: rights, lockout: rights, quota: rights,
   'lease-unknown': leases, 'lease-ended': leases, 'timed-out': leases, 'secret-reused': leases,
+  moved: routes, moving: routes, apart: routes, spread: routes, routes,
 };
 
 // Fields of requests that do not matter to LockEngine.

@@ -366,7 +366,6 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 			RetryAfter: time.Duration(b.Refusal.GetRetryAfterNs()),
 			Position:   positionOf(b.Refusal.GetPosition()),
 			Age:        b.Refusal.GetAge(),
-			Federated:  b.Refusal.GetFederated(),
 		}
 	case *lockstepv1.NodeFrame_SessionOpened:
 		return history.Result{

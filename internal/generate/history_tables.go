@@ -87,7 +87,7 @@ var enums = []enum{
 // events lists the kinds of lines. Package history has a struct for each.
 var events = []string{
 	"header", "call", "return", "request", "answer", "valid", "act", "session", "sent", "watch",
-	"entry", "applied", "role", "fault", "process", "phase", "clock", "disk", "part", "epoch", "impairment", "members", "transfer",
+	"entry", "applied", "role", "fault", "process", "phase", "clock", "disk", "part", "epoch", "impairment", "members", "transfer", "loss",
 }
 
 // ownEnums lists the enumerations that package history declares itself, with their words. They get the same methods.
@@ -102,7 +102,7 @@ var omitted = []string{
 	"SetRules.hierarchy", "SetRules.remove",
 	// What only one node knows, which does not follow from the log.
 	"Problem.leader", "SessionInfo.heard_ns", "SessionInfo.requests_per_second", "SessionInfo.address", "Event.clock_ns",
-	"Refusal.addresses",
+	"Refusal.addresses", "Refusal.federated",
 	// What the model does not compute.
 	"BindSession.without_events", "ChangeKeys.polls",
 	"Revoke.reason", "Event.revoker", "Lock.state", "Lock.now_ns", "SessionInfo.opened_ns", "SessionInfo.left", "Deadlock.time_ns",

@@ -16,6 +16,8 @@ type Entry struct {
 	Results []Result `json:"results,omitempty"`
 	Changes []Change `json:"changes,omitempty"`
 	Unknown bool     `json:"unknown,omitzero"`
+	// Table is that node's table of routes after the entry. It is set if it has changed, and in the first entry of an epoch.
+	Table RouteTable `json:"table,omitzero"`
 }
 
 // Applied records how far a node has applied the log.

@@ -11,7 +11,7 @@
 //	{"seq":7,"at":1250000000,"kind":"call","op":3,"client":"c1",...}
 //
 // Tokens are strings, because some languages cannot store 64 bits in a number. Zero fields are
-// omitted. The first line is the header.
+// omitted. The first line is the header. In a federation, the key "in" names the cluster of an event.
 //
 // Commands, results, changes and what they contain are the messages of the protocol (lockstep.v1),
 // as flat values that can be compared with ==. internal/generate derives them from

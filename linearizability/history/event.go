@@ -17,5 +17,7 @@ type Line struct {
 	Seq uint64
 	// At is the true time since the run began. It never runs backwards.
 	At time.Duration
+	// Cluster is the cluster of a federation whose sessions, tokens and positions the event names. It is empty for other events.
+	Cluster string
 	Event
 }

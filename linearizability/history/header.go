@@ -21,6 +21,8 @@ type Header struct {
 	Plan    string   `json:"plan,omitempty"`
 	Nodes   []string `json:"nodes,omitempty"`
 	Clients []string `json:"clients,omitempty"`
+	// Clusters is empty unless the nodes form a federation.
+	Clusters []Cluster `json:"clusters,omitempty"`
 	// RatePercent is the bound r on clock rates: monotonic clocks advance by 1-r to 1+r seconds a
 	// second.
 	RatePercent float64 `json:"rate_percent"`

@@ -38,6 +38,7 @@ func samples(t testing.TB) []Event {
 		Impairment{},
 		Members{},
 		Transfer{},
+		Loss{},
 	}
 	require.Len(t, zero, len(kindNames)-1)
 	all := make([]Event, len(zero))
@@ -105,6 +106,18 @@ func fill(t testing.TB, v reflect.Value, n *uint64) {
 		case List[Statement]: // the type is recursive
 			v.SetString(string(ListOf(Statement{Command: "EVAL", Script: []Statement{{Command: "GET k", If: true}}})))
 			return
+		case List[FederatedCluster]:
+			v.SetString(string(filled[FederatedCluster](t, n)))
+			return
+		case List[Route]:
+			v.SetString(string(filled[Route](t, n)))
+			return
+		case List[CopiedValue]:
+			v.SetString(string(filled[CopiedValue](t, n)))
+			return
+		case List[string]:
+			v.SetString(string(filled[string](t, n)))
+			return
 		case List[Told]:
 			v.SetString(string(filled[Told](t, n)))
 			return
@@ -157,6 +170,8 @@ func TestReadingIsTheInverseOfWriting(t *testing.T) {
 	for _, e := range samples(t) {
 		r.Record(e)
 	}
+	RecorderIn{"a", r}.Record(In{"b", Loss{}})
+	require.Equal(t, "b", log.Lines[len(log.Lines)-1].Cluster)
 	require.NoError(t, r.Err())
 	text := write(t, log.Lines...)
 	require.Equal(t, len(log.Lines), bytes.Count(text, []byte("\n")))

@@ -194,7 +194,6 @@ type Result struct {
 	RetryAfter    time.Duration  `json:"retry_after_ns,omitzero"`
 	Position      Position       `json:"position,omitzero"`
 	Age           uint64         `json:"age,omitzero"`
-	Federated     bool           `json:"federated,omitzero"`
 	Session       uint64         `json:"session,omitzero"`
 	Incarnation   uint32         `json:"incarnation,omitzero"`
 	TTL           time.Duration  `json:"ttl_ns,omitzero"`
@@ -971,6 +970,7 @@ const (
 	KindImpairment Kind = 21
 	KindMembers    Kind = 22
 	KindTransfer   Kind = 23
+	KindLoss       Kind = 24
 )
 
 var kindNames = names{
@@ -997,6 +997,7 @@ var kindNames = names{
 	KindImpairment: "impairment",
 	KindMembers:    "members",
 	KindTransfer:   "transfer",
+	KindLoss:       "loss",
 }
 
 // String returns the value's word.
@@ -1077,6 +1078,9 @@ func (Members) Kind() Kind { return KindMembers }
 // Kind implements Event.
 func (Transfer) Kind() Kind { return KindTransfer }
 
+// Kind implements Event.
+func (Loss) Kind() Kind { return KindLoss }
+
 func decodeEvent(kind Kind, text []byte) (Event, error) {
 	switch kind {
 	case KindHeader:
@@ -1125,6 +1129,8 @@ func decodeEvent(kind Kind, text []byte) (Event, error) {
 		return decode[Members](text)
 	case KindTransfer:
 		return decode[Transfer](text)
+	case KindLoss:
+		return decode[Loss](text)
 	}
 	return nil, fmt.Errorf("%w: kind is missing", ErrSyntax)
 }

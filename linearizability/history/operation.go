@@ -15,6 +15,8 @@ type Call struct {
 	// The arguments. Operation determines which fields matter.
 
 	Session uint64 `json:"session,omitzero"`
+	// Cluster is that of the session, in a federation.
+	Cluster string `json:"cluster,omitzero"`
 	// Incarnation is the incarnation of the caller's session. A process may have several, after it has taken over its own session.
 	Incarnation uint32 `json:"incarnation,omitzero"`
 	Owner       uint64 `json:"owner,omitzero"`

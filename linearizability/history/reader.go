@@ -112,9 +112,11 @@ func decodeLine(text []byte) (Line, error) {
 		Seq  *uint64        `json:"seq"`
 		At   *time.Duration `json:"at"`
 		Kind Kind           `json:"kind"`
+		In   string         `json:"in"`
 	}
 	// A Writer puts the three keys first, so that the rest of a line need not be parsed twice.
-	if unmarshal(beginning(text), &head) != nil || head.Seq == nil || head.At == nil || head.Kind == 0 {
+	inCluster := bytes.Contains(text, []byte(`"in"`))
+	if inCluster || unmarshal(beginning(text), &head) != nil || head.Seq == nil || head.At == nil || head.Kind == 0 {
 		if err := unmarshal(text, &head); err != nil {
 			return Line{}, err
 		}
@@ -123,7 +125,7 @@ func decodeLine(text []byte) (Line, error) {
 		return Line{}, fmt.Errorf("%w: seq or at is missing", ErrSyntax)
 	}
 	e, err := decodeEvent(head.Kind, text)
-	return Line{Seq: *head.Seq, At: *head.At, Event: e}, err
+	return Line{Seq: *head.Seq, At: *head.At, Cluster: head.In, Event: e}, err
 }
 
 // beginning returns the text before the third comma of a line, closed like an object; nil if there is no such comma.

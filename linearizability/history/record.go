@@ -45,7 +45,8 @@ func (r *Recording) Record(e Event) {
 	}
 	r.seq++
 	r.last = max(r.last, r.now())
-	l := Line{Seq: r.seq, At: r.last, Event: e}
+	l := Line{Seq: r.seq, At: r.last}
+	l.Cluster, l.Event = Unwrap(e)
 	for _, s := range r.sinks {
 		if err := s.Take(l); err != nil {
 			r.err = err

@@ -49,6 +49,11 @@ func (w *Writer) Take(l Line) error {
 	w.line.WriteString(`,"kind":"`)
 	w.line.Write(kind)
 	w.line.WriteByte('"')
+	if l.Cluster != "" {
+		name, _ := json.Marshal(l.Cluster) // a string never fails
+		w.line.WriteString(`,"in":`)
+		w.line.Write(name)
+	}
 	body := w.body.Bytes() // {...}\n
 	if len(body) > len("{}\n") {
 		w.line.WriteByte(',')

@@ -20,11 +20,16 @@ var Fence = Oracle{"FENCE", "Tokens rise with every grant and are never used aga
 // checkFence follows tokens through the log and to the resources.
 func checkFence(log *history.Log) Judgement {
 	f := fences{
-		granted: map[uint64]granting{}, last: map[string]map[history.Mode]granting{}, floors: map[string]seenFloor{},
-		writes: map[string]map[history.Mode]write{}, calls: map[uint64]history.Line{}, firsts: map[uint64]uint64{}, hierarchy: newHierarchy(),
+		last: map[string]map[history.Mode]granting{}, floors: map[string]seenFloor{},
+		writes: map[string]map[history.Mode]write{}, calls: map[uint64]history.Line{}, hierarchy: newHierarchy(),
 	}
 	f.logged, f.keys = hasLog(log), keysOf(log)
+	counters := map[string]*counter{}
 	for _, l := range log.Lines {
+		if counters[l.Cluster] == nil {
+			counters[l.Cluster] = &counter{granted: map[uint64]granting{}, firsts: map[uint64]uint64{}}
+		}
+		f.counter = counters[l.Cluster]
 		switch e := l.Event.(type) {
 		case history.Entry:
 			f.hierarchy.entry(l.Seq, e)
@@ -52,15 +57,13 @@ type fences struct {
 	hierarchy *hierarchy
 	keys      keyLeases
 	// logged means that the history contains the log, so that every grant is known.
-	logged  bool
-	highest granting
-	granted map[uint64]granting
+	logged bool
+	// counter is that of the current event's cluster.
+	*counter
 	// latest holds the latest grants that one request got at the same time, and first their first
 	// token.
 	latest []granting
 	first  uint64
-	// firsts maps every token to the first token of the grants made at the same time.
-	firsts map[uint64]uint64
 	// last holds the last grant of each mode on each path.
 	last   map[string]map[history.Mode]granting
 	floors map[string]seenFloor
@@ -69,6 +72,14 @@ type fences struct {
 	calls  map[uint64]history.Line
 	// told records how the highest token that any caller was told has grown.
 	told []seenFloor
+}
+
+// counter has the tokens of one cluster.
+type counter struct {
+	highest granting
+	granted map[uint64]granting
+	// firsts maps every token to the first token of the grants made at the same time.
+	firsts map[uint64]uint64
 	// earlier is the highest token that an earlier epoch may have issued.
 	earlier seenFloor
 }
@@ -164,6 +175,9 @@ func (f *fences) floorIsAbovePast(seq uint64, c history.Change) {
 	for _, path := range paths {
 		for mode := history.IntentShared; mode <= history.Permit; mode++ {
 			before, is := f.last[path][mode]
+			if is && path == c.Path && before.change.Token >= c.Token && f.highest.change == c { // another cluster has granted it
+				f.broke([]uint64{before.seq, seq}, "%s is granted with token %d after token %d", path, c.Token, before.change.Token)
+			}
 			if !is || !granted.excludes(holding{path, mode}) {
 				continue
 			}
@@ -209,7 +223,7 @@ func (f *fences) toldOne(seq, called uint64, c history.Call, r history.Return) {
 	switch {
 	case r.Floor >= r.Token:
 		f.broke([]uint64{seq}, "%s is told that it holds %s with token %d, which is not above its floor %d", c.Worker, c.Path, r.Token, r.Floor)
-	case known && (g.change.Path != c.Path || g.change.Session != c.Session):
+	case known && (g.change.Path != c.Path || g.change.Session != cmp.Or(c.Session, r.Session)):
 		f.broke([]uint64{g.seq, seq}, "%s is told that it holds %s with token %d, which session %d was granted on %s",
 			c.Worker, c.Path, r.Token, g.change.Session, g.change.Path)
 	case !known && !f.logged:

@@ -172,9 +172,10 @@ func objectsOf(log *history.Log) []object {
 	}
 	var objects []object
 	hidden := setsRights(log)
+	lost, losses := lostGrantsOf(log), lossesOf(log)
 	for _, path := range slices.Sorted(maps.Keys(byPath)) {
-		objects = append(objects, locksOf(path, byPath[path])...)
-		objects = append(objects, registerOf(path, byPath[path], hidden))
+		objects = append(objects, locksOf(path, withoutLost(byPath[path], lost))...)
+		objects = append(objects, withLosses(registerOf(path, byPath[path], hidden), path, losses))
 	}
 	return objects
 }

@@ -16,6 +16,8 @@ type register struct {
 	// any later moment, or never. The model decides that only when a result needs it, which spares the
 	// search all subsets of these writes.
 	unseen int
+	// lost means that a backup may have brought back any earlier value. New versions must still rise.
+	lost bool
 }
 
 // content is a value. The zero content means that there is none.
@@ -42,6 +44,7 @@ const (
 	writes    registerVerb = "writes"
 	mayWrite  registerVerb = "may write"
 	isRefused registerVerb = "is refused to write"
+	loses     registerVerb = "loses its data, and has an earlier value or"
 )
 
 func (r register) step(op registerOp) (next register, ok bool) {
@@ -62,20 +65,26 @@ func (r register) step(op registerOp) (next register, ok bool) {
 	case mayWrite:
 		r.unseen++
 		return r, true
+	case loses:
+		r.lost = true
+		return r, true
 	case isRefused:
-		return r, op.expected != r.value.version || r.value.ephemeral || r.unseen > 0
+		return r, op.expected != r.value.version || r.value.ephemeral || r.unseen > 0 || r.lost
 	}
 	return r, false
 }
 
 // set stores or clears the value. Versions must rise.
 func (r register) set(v content) (register, bool) {
-	return register{v, max(r.last, v.version), r.unseen}, v.version == 0 || v.version > r.last
+	return register{value: v, last: max(r.last, v.version), unseen: r.unseen}, v.version == 0 || v.version > r.last
 }
 
 // becomes changes the value although no caller was told of a write.
 func (r register) becomes(v content) (register, bool) {
 	switch {
+	case r.lost:
+		r, _ = r.set(v)
+		return r, true
 	case v.version == 0 && r.value.ephemeral:
 	case r.unseen > 0:
 		r.unseen--

@@ -177,7 +177,7 @@ func (s *silences) entry(l history.Line, e history.Entry) {
 		case history.ChangeGrantEnded:
 			s.grants[c.Session]--
 		case history.ChangeTTLChanged:
-			if x := s.sessions[c.Session]; x != nil {
+			if x := s.sessions[c.Session]; x != nil && x.ttl != 0 {
 				x.ttl = max(x.ttl, c.TTL) // its client may never have learned of it
 			}
 		case history.ChangeSessionTakenOver, history.ChangeSessionAlive:

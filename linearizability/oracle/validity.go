@@ -32,6 +32,17 @@ func checkValidity(log *history.Log) Judgement {
 	return v
 }
 
+// checkValidityAcross checks each log of a federation, and looks for overlaps in the whole history.
+func checkValidityAcross(log *history.Log) Judgement {
+	v := forEachLog(Validity).Check(log)
+	if v.Broken == 0 && log.Header().DriftPercent <= log.Header().RatePercent {
+		for _, o := range overlaps(log, &v) {
+			v.broke(o.seqs(), "%s between events %d and %d", o, o.from, o.to)
+		}
+	}
+	return v
+}
+
 // Overlaps counts the pairs of incompatible grants whose validity overlaps, whether or not clock
 // rates were within the bound.
 func Overlaps(log *history.Log) int { return len(overlaps(log, new(Judgement))) }
@@ -50,6 +61,7 @@ type Valid struct {
 	grantID
 	// origin is the grant's first token, before any conversion.
 	origin      uint64
+	cluster     string
 	Client      string
 	Mode        history.Mode
 	First, Last uint64
@@ -89,18 +101,18 @@ func Validities(log *history.Log) []*Valid {
 		mode   history.Mode
 	}
 	known := map[key]*Valid{}
-	origins := map[uint64]uint64{}
+	origins, lost := map[pathToken]uint64{}, lostGrantsOf(log)
 	var all []*Valid
 	broken, keys := map[grantID]bool{}, keysOf(log)
-	note := func(seq uint64, client string, p grantID, mode history.Mode) {
+	note := func(seq uint64, cluster, client string, p grantID, mode history.Mode) {
 		p = keys.complete(p)
-		if broken[p] {
+		if broken[p] || lost.before(seq, p.Path, p.Token) {
 			return // the operator accepted that only fencing protects the resource
 		}
 		k := key{p, client, mode}
 		b := known[k]
 		if b == nil {
-			b = &Valid{grantID: p, Client: client, Mode: mode, First: seq}
+			b = &Valid{grantID: p, Client: client, Mode: mode, First: seq, cluster: cluster}
 			known[k] = b
 			all = append(all, b)
 		}
@@ -114,21 +126,21 @@ func Validities(log *history.Log) []*Valid {
 				case c.Kind == history.ChangeGrantEnded && c.Reason == history.EndBroken:
 					broken[grantID{c.Session, c.Owner, c.Token, c.Path}] = true
 				case c.Kind == history.ChangeConverted:
-					origins[c.Token] = cmp.Or(origins[c.Previous], c.Previous)
+					origins[pathToken{c.Path, c.Token}] = cmp.Or(origins[pathToken{c.Path, c.Previous}], c.Previous)
 				}
 			}
 		case history.Valid:
 			if e.Held {
-				note(l.Seq, e.Client, grantID{e.Session, e.Owner, e.Token, e.Path}, e.Mode)
+				note(l.Seq, l.Cluster, e.Client, grantID{e.Session, e.Owner, e.Token, e.Path}, e.Mode)
 			}
 		case history.Act:
 			if e.Valid {
-				note(l.Seq, e.Client, grantID{e.Session, e.Owner, e.Token, e.Path}, e.Mode)
+				note(l.Seq, l.Cluster, e.Client, grantID{e.Session, e.Owner, e.Token, e.Path}, e.Mode)
 			}
 		}
 	}
 	for _, b := range all {
-		b.origin = cmp.Or(origins[b.Token], b.Token)
+		b.origin = cmp.Or(origins[pathToken{b.Path, b.Token}], b.Token)
 	}
 	slices.SortStableFunc(all, func(a, b *Valid) int {
 		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.First, b.First))
@@ -160,7 +172,7 @@ func overlaps(log *history.Log, v *Judgement) []overlap {
 			// An owner's grants do not conflict with each other, nor with those of a process that
 			// has taken over its session.
 			one := o.Session == b.Session && o.Owner == b.Owner && (o.origin == b.origin || o.Client == b.Client || o.Path != b.Path)
-			if !one && o.holding().excludes(b.holding()) {
+			if (!one || o.cluster != b.cluster) && o.holding().excludes(b.holding()) {
 				found = append(found, overlap{o.Valid, b.Valid, b.First, min(o.Last, b.Last)})
 			}
 		}

@@ -15,8 +15,8 @@ func beyondThePromise(log *history.Log, v *Judgement) {
 	slowest := func(at time.Duration) time.Duration { return time.Duration(float64(at) * (1 - r)) }
 	promised := map[uint64]deadline{}
 	type use struct {
-		worker string
-		token  uint64
+		worker, path string
+		token        uint64
 	}
 	released := map[use]uint64{}
 	for _, l := range log.Lines {
@@ -30,7 +30,7 @@ func beyondThePromise(log *history.Log, v *Judgement) {
 			}
 		case history.Call:
 			if e.Operation == history.OpReleaseLease {
-				released[use{e.Worker, e.Token}] = l.Seq
+				released[use{e.Worker, e.Path, e.Token}] = l.Seq
 			}
 		case history.Valid:
 			end, leased := promised[e.Session]
@@ -38,7 +38,7 @@ func beyondThePromise(log *history.Log, v *Judgement) {
 				continue
 			}
 			v.checked()
-			if release, found := released[use{e.Worker, e.Token}]; found {
+			if release, found := released[use{e.Worker, e.Path, e.Token}]; found {
 				v.broke([]uint64{release, l.Seq}, "%s: %s relies on token %d after it has tried to release its lease", e.Path, e.Worker, e.Token)
 			}
 			if left := end.at - slowest(l.At); e.For > left+time.Microsecond {

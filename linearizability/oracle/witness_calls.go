@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"cmp"
 	"slices"
 
 	"lockstep/linearizability/history"
@@ -266,7 +267,7 @@ func (w *witness) gotOne(l history.Line, asked uint64, c history.Call, e history
 		g.toldAcquired++
 	}
 	switch {
-	case g.change.Path != c.Path || g.change.Session != c.Session || g.change.Mode != c.Mode || g.change.Floor != e.Floor ||
+	case g.change.Path != c.Path || g.change.Session != cmp.Or(c.Session, e.Session) || g.change.Mode != c.Mode || g.change.Floor != e.Floor ||
 		c.Owner < lockerOwner && g.change.Owner != c.Owner:
 		w.broke([]uint64{asked, g.begun, l.Seq}, "%s is told that it holds %s %v with token %d and floor %d; the log granted %s",
 			c.Worker, c.Path, c.Mode, e.Token, e.Floor, g.change)

@@ -22,7 +22,7 @@ var leaseRefusals = map[string][]history.Reason{
 	"ErrRevoked":      {history.ReasonRevoked},
 	"ErrValueChanged": {history.ReasonVersion},
 	"ErrNotHeld":      {history.ReasonLeaseEnded, history.ReasonLeaseUnknown, history.ReasonNotHolder},
-	"ErrTimeout":      {history.ReasonTimedOut, history.ReasonCancelled},
+	"ErrTimeout":      {history.ReasonTimedOut, history.ReasonCancelled, history.ReasonMoving, history.ReasonMoved},
 }
 
 func ofLease(c *history.Command) bool {

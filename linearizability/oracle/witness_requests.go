@@ -42,6 +42,10 @@ func (a *asked) failed() bool { return len(a.sendings) == a.denied && !a.decided
 // asks reports whether a command in the log is this request.
 func (a *asked) asks(c *history.Command) bool {
 	switch c.Kind { //nolint:exhaustive // the other commands are sent as they are in the log
+	case history.CommandInitRoutes:
+		sent := a.command
+		sent.Cluster = c.Cluster // the node adds it
+		return sent == *c
 	case history.CommandTakeOver:
 		return a.command.Kind == c.Kind // the nonce identifies it
 	case history.CommandOpenSession:
@@ -179,6 +183,9 @@ func follows(told, decided history.Result) bool {
 // deadlock form one; the engine's own tests do.
 func sameResult(a, b history.Result) bool {
 	a.Detail, b.Detail = "", ""
+	if a.Reason == history.ReasonRoutes {
+		a.Limit, b.Limit = "", ""
+	}
 	a.Links, b.Links = history.VictimOf(a.Links), history.VictimOf(b.Links)
 	return a == b
 }

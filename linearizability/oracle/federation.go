@@ -1,0 +1,177 @@
+package oracle
+
+import (
+	"slices"
+
+	"lockstep/linearizability/history"
+)
+
+// For returns the oracles that judge the history with a header, in the order of reports. steps is as for Within.
+//
+// In a federation, the promises about paths hold across clusters. The others hold for each log of each cluster.
+func For(h history.Header, steps int) []Oracle {
+	if len(h.Clusters) == 0 {
+		return append(Within(steps), States)
+	}
+	return []Oracle{
+		Porcupine{steps}.Oracle(),
+		forEachLog(Witness),
+		{Validity.Name, Validity.Claim, checkValidityAcross},
+		forEachLog(Held),
+		Fence,
+		forEachLog(Time),
+		{Watch.Name, Watch.Claim, checkWatchAcross},
+		forEachLog(Rights),
+		forEachLog(One),
+		Owner,
+		forEachLog(Steady),
+		Live,
+		forEachLog(States),
+	}
+}
+
+func forEachLog(o Oracle) Oracle {
+	return Oracle{o.Name, o.Claim, func(log *history.Log) (all Judgement) {
+		for _, c := range log.Header().Clusters {
+			for _, part := range logsOf(log, c) {
+				v := o.Check(part)
+				all.Checks += v.Checks
+				all.Broken += v.Broken
+				for _, f := range v.Findings[:min(len(v.Findings), MaxFindings-len(all.Findings))] {
+					f.Says = "in cluster " + c.Name + ": " + f.Says
+					all.Findings = append(all.Findings, f)
+				}
+			}
+		}
+		return all
+	}}
+}
+
+// omitted takes the place of an event, so that the others keep their numbers.
+type omitted struct{}
+
+func (omitted) Kind() history.Kind { return 0 }
+func (omitted) String() string     { return "omitted" }
+
+// logsOf returns the history of a cluster as if it were alone. Each Loss ends one such history, and begins another.
+func logsOf(log *history.Log, c history.Cluster) []*history.Log {
+	all := []*history.Log{{}}
+	// The sessions of a process that outlives a loss have the same numbers as later ones. Only its requests count from then on.
+	outlived, callers := map[string]bool{}, map[uint64]string{}
+	for _, l := range log.Lines {
+		own := l.Cluster == c.Name
+		switch e := l.Event.(type) {
+		case history.Header:
+			e.Nodes, e.Clusters = c.Nodes, nil
+			l.Event = e
+		case history.Loss:
+			if own {
+				all = append(all, afterLoss(all, e))
+				clear(callers)
+				for _, name := range log.Header().Clients {
+					outlived[name] = true
+				}
+			}
+		case history.Process:
+			outlived[e.Name] = outlived[e.Name] && e.Fate != history.ProcessStarted
+		case history.Call:
+			own = own || l.Cluster == "" // the client has yet to find the cluster
+			if own && !outlived[e.Client] {
+				callers[e.Op] = e.Client
+			}
+		case history.Return:
+			own = own && callers[e.Op] != ""
+		}
+		if !ofMachines(l.Event) && (!own || outlived[toldClient(l.Event)]) {
+			l.Event = omitted{}
+		}
+		current := all[len(all)-1]
+		current.Lines = append(current.Lines, l)
+	}
+	return all
+}
+
+// afterLoss returns the beginning of a cluster's next history: what has happened to machines, and how the backup came about.
+func afterLoss(earlier []*history.Log, e history.Loss) *history.Log {
+	lines := slices.Clone(earlier[len(earlier)-1].Lines)
+	for i, l := range lines {
+		if !ofMachines(l.Event) {
+			lines[i].Event = omitted{}
+		}
+	}
+	if e.Index == 0 || e.Log < 0 || e.Log >= len(earlier) {
+		return &history.Log{Lines: lines}
+	}
+	for i, l := range earlier[e.Log].Lines {
+		switch l.Event.(type) {
+		case history.Entry, history.Epoch, history.Request:
+			lines[i] = l
+		}
+		if entry, is := l.Event.(history.Entry); is && entry.Index >= e.Index {
+			break
+		}
+	}
+	return &history.Log{Lines: lines}
+}
+
+// ofMachines reports whether an event is about machines or the run, and so concerns all clusters.
+func ofMachines(e history.Event) bool {
+	switch e.(type) {
+	case history.Header, history.Phase, history.Fault, history.Process, history.Impairment, history.Clock:
+		return true
+	}
+	return false
+}
+
+// toldClient returns the process whose knowledge an event shows, or "".
+func toldClient(event history.Event) string {
+	switch e := event.(type) {
+	case history.Call:
+		return e.Client
+	case history.Answer:
+		return e.Client
+	case history.Valid:
+		return e.Client
+	case history.Act:
+		return e.Client
+	case history.Session:
+		return e.Client
+	case history.Sent:
+		return e.Client
+	}
+	return ""
+}
+
+// pathToken identifies a grant in a federation, whose clusters issue the same tokens for different paths.
+type pathToken struct {
+	path  string
+	token uint64
+}
+
+// lostGrants has the event at which the cluster of a grant next lost its data. From then on, only fencing protects its resource.
+type lostGrants map[pathToken]uint64
+
+func lostGrantsOf(log *history.Log) lostGrants {
+	lost, granted := lostGrants{}, map[string][]pathToken{}
+	for _, l := range log.Lines {
+		switch e := l.Event.(type) {
+		case history.Entry:
+			for _, c := range e.Changes {
+				if c.Kind == history.ChangeGranted || c.Kind == history.ChangeConverted {
+					granted[l.Cluster] = append(granted[l.Cluster], pathToken{c.Path, c.Token})
+				}
+			}
+		case history.Loss:
+			for _, g := range granted[l.Cluster] {
+				lost[g] = l.Seq
+			}
+			delete(granted, l.Cluster)
+		}
+	}
+	return lost
+}
+
+func (lost lostGrants) before(seq uint64, path string, token uint64) bool {
+	at, is := lost[pathToken{path, token}]
+	return is && at < seq
+}

@@ -1,0 +1,127 @@
+package oracle_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/oracle"
+)
+
+// federation is the history of clusters a and b. It has only what the oracles across clusters need.
+type federation struct {
+	history.Log
+	recorder history.Recorder
+	ops      uint64
+}
+
+// newFederation returns a history in which a serves all paths, and has granted /x with token 5.
+func newFederation() *federation {
+	f := new(federation)
+	f.recorder = history.NewRecording(func() time.Duration { return 0 }, &f.Log)
+	f.in("", history.Header{Clusters: []history.Cluster{{Name: "a"}, {Name: "b"}}})
+	f.routes("a", "a")
+	f.routes("b", "a")
+	f.change("a", history.ChangeGranted, 5, 4)
+	return f
+}
+
+func (f *federation) in(cluster string, e history.Event) {
+	f.recorder.Record(history.In{Cluster: cluster, Event: e})
+}
+
+func (f *federation) routes(cluster, owner string) {
+	all := history.ListOf(history.Route{Range: history.Range{Path: "/"}, Cluster: owner})
+	f.in(cluster, history.Entry{Table: history.RouteTable{Confirmed: true, Routes: all}})
+}
+
+func (f *federation) change(cluster string, kind history.ChangeKind, token, floor uint64) history.Change {
+	c := history.Change{Kind: kind, Path: "/x", Mode: history.Exclusive, Token: token, Floor: floor}
+	f.in(cluster, history.Entry{Changes: []history.Change{c}})
+	return c
+}
+
+func (f *federation) move() {
+	f.change("a", history.ChangeGrantEnded, 5, 0)
+	f.routes("a", "b")
+	f.routes("b", "b")
+}
+
+func (f *federation) value(operation history.Operation, v history.Value) {
+	f.ops++
+	f.in("", history.Call{Op: f.ops, Operation: operation, Path: "/x"})
+	f.in("", history.Return{Op: f.ops, Outcome: history.OutcomeOK, Value: v})
+}
+
+// overlap lets a client rely on grants of both clusters, with the same numbers of session and owner.
+func (f *federation) overlap() {
+	valid := history.Valid{Client: "c1", Path: "/x", Mode: history.Exclusive, Token: 5, Held: true}
+	other := valid
+	other.Token = 9
+	f.in("a", valid)
+	f.in("b", other)
+	f.in("a", valid)
+}
+
+// forget writes a value, lets a cluster lose its data, and reads no value.
+func (f *federation) forget(cluster string) {
+	f.value(history.OpSetValue, history.Value{Data: "v", Version: 6})
+	f.in(cluster, history.Loss{})
+	f.value(history.OpReadValue, history.Value{})
+}
+
+// skip lets a watch miss the last change before a move, and then take a step.
+func (f *federation) skip(step history.WatchStep) {
+	f.in("", history.Watch{Step: history.WatchBegin, Prefix: "/x"})
+	f.in("", history.Watch{Step: history.WatchListing})
+	f.move()
+	f.in("", history.Watch{Step: step})
+	f.in("", history.Watch{Step: history.WatchChange, Change: f.change("b", history.ChangeGranted, 9, 8)})
+}
+
+func TestOraclesJudgeAcrossClusters(t *testing.T) {
+	settled := history.Phase{Name: history.PhaseSettled}
+	for _, c := range []struct {
+		name, oracle, says string
+		happens            func(f *federation)
+	}{
+		{"a move", "OWNER", "", func(f *federation) { f.move(); f.in("", settled) }},
+		{"two owners", "OWNER", "2 clusters [a b] serve", func(f *federation) { f.routes("b", "b") }},
+		{"no owner", "OWNER", "0 clusters", func(f *federation) { f.in("a", history.Epoch{}); f.in("", settled) }},
+		{"a foreign grant", "OWNER", "does not serve /x", func(f *federation) { f.change("b", history.ChangeGranted, 9, 8) }},
+		{"a held lock moves", "OWNER", "gives /x away", func(f *federation) { f.routes("a", "b") }},
+		{"a lock delay moves", "OWNER", "gives /x away", func(f *federation) { f.change("a", history.ChangeClosed, 5, 0); f.move() }},
+		{"tokens rise", "FENCE", "", func(f *federation) { f.change("b", history.ChangeGranted, 9, 5) }},
+		{"a low floor", "FENCE", "below token 5", func(f *federation) { f.change("b", history.ChangeGranted, 9, 4) }},
+		{"the same token", "FENCE", "token 5 after token 5", func(f *federation) { f.change("b", history.ChangeGranted, 5, 4) }},
+		{"two holders", "VALIDITY", "both consider it valid", (*federation).overlap},
+		{"a lost grant", "VALIDITY", "", func(f *federation) { f.in("a", history.Loss{}); f.overlap() }},
+		{"another's loss excuses no holder", "VALIDITY", "both consider", func(f *federation) { f.in("b", history.Loss{}); f.overlap() }},
+		{"a lost value", "PORC", "", func(f *federation) { f.forget("a") }},
+		{"another's loss excuses no value", "PORC", "reads no value", func(f *federation) { f.forget("b") }},
+		{"a version falls after a loss", "PORC", "version 3", func(f *federation) {
+			f.forget("a")
+			f.value(history.OpSetValue, history.Value{Data: "w", Version: 3})
+		}},
+		{"a watch starts over", "WATCH", "", func(f *federation) { f.skip(history.WatchHistoryGone) }},
+		{"a watch has a gap", "WATCH", "leaves out", func(f *federation) { f.skip(0) }},
+		{"each cluster is judged", "HASH", "in cluster b", func(f *federation) {
+			f.in("a", history.Applied{Digest: "1"})
+			f.in("b", history.Applied{Digest: "2"})
+			f.in("b", history.Applied{Digest: "3"})
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			f := newFederation()
+			c.happens(f)
+			all := oracle.For(f.Header(), 0 /* steps */)
+			v := all[slices.IndexFunc(all, func(o oracle.Oracle) bool { return o.Name == c.oracle })].Check(&f.Log)
+			assert.Equal(t, c.says == "", v.OK(), "%v", v.Findings)
+			assert.Contains(t, fmt.Sprint(v.Findings), c.says)
+		})
+	}
+}

@@ -1,0 +1,133 @@
+package oracle
+
+import (
+	"maps"
+	"slices"
+
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/model"
+)
+
+// Owner checks that the clusters of a federation divide the paths among them. It goes by the tables that their nodes have applied.
+var Owner = Oracle{
+	"OWNER", "At most one cluster serves a path, and one does after the healing and a sync. " +
+		"No other cluster grants its lock or writes its value, and it does not move while it has a grant, a waiter or a lock delay.", checkOwner,
+}
+
+// owners has the routes of each confirmed cluster.
+type owners map[string]model.Routes
+
+// follow processes one event.
+func (o owners) follow(l history.Line) {
+	switch e := l.Event.(type) {
+	case history.Epoch, history.Loss:
+		delete(o, l.Cluster)
+	case history.Entry:
+		if e.Table.Confirmed {
+			o[l.Cluster] = model.RoutesOf(e.Table)
+		} else if e.Table != (history.RouteTable{}) {
+			delete(o, l.Cluster)
+		}
+	}
+}
+
+func (o owners) serves(cluster, path string) bool { return o[cluster].Find(path).Cluster == cluster }
+
+// ofSlot returns the clusters that serve a slot of a namespace.
+func (o owners) ofSlot(namespace string, slot int) (names []string) {
+	for name, all := range o {
+		if all.At(namespace, slot).Cluster == name {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+type ownership struct {
+	Judgement
+	owners
+	// busy has the grants, waiters and lock delays of each cluster.
+	busy map[string][]granting
+}
+
+func checkOwner(log *history.Log) Judgement {
+	o := ownership{owners: owners{}, busy: map[string][]granting{}}
+	for _, l := range log.Lines {
+		switch e := l.Event.(type) {
+		case history.Entry:
+			o.entry(l, e)
+		case history.Epoch:
+			o.follow(l)
+			o.busy[l.Cluster] = slices.DeleteFunc(o.busy[l.Cluster], func(g granting) bool { return g.change.Kind == history.ChangeQueued })
+		case history.Loss:
+			o.follow(l)
+			delete(o.busy, l.Cluster)
+		case history.Phase:
+			if e.Name == history.PhaseSettled {
+				o.count(l.Seq, 1 /* least */)
+			}
+		}
+	}
+	return o.Judgement
+}
+
+func (o *ownership) entry(l history.Line, e history.Entry) {
+	before := maps.Clone(o.owners)
+	o.follow(l)
+	for _, c := range e.Changes {
+		o.track(l, c)
+		if c.Kind != history.ChangeGranted && c.Kind != history.ChangeValueSet {
+			continue
+		}
+		o.checked()
+		if !before.serves(l.Cluster, c.Path) && !o.serves(l.Cluster, c.Path) {
+			o.broke([]uint64{l.Seq}, "cluster %s does not serve %s, and yet: %v", l.Cluster, c.Path, c)
+		}
+	}
+	if !e.Table.Confirmed {
+		return
+	}
+	o.count(l.Seq, 0 /* least */)
+	for _, g := range o.busy[l.Cluster] {
+		o.checked()
+		if path := g.change.Path; before.serves(l.Cluster, path) && !o.serves(l.Cluster, path) {
+			o.broke([]uint64{g.seq, l.Seq}, "cluster %s gives %s away, although this has not ended: %v", l.Cluster, path, g.change)
+		}
+	}
+}
+
+// track notes what a change begins and ends.
+func (o *ownership) track(l history.Line, c history.Change) {
+	o.busy[l.Cluster] = slices.DeleteFunc(o.busy[l.Cluster], func(g granting) bool {
+		switch begun := g.change; begun.Kind { //nolint:exhaustive // the rest are grants
+		case history.ChangeQueued:
+			return c.Kind != history.ChangeQueued && c.Waiter == begun.Waiter
+		case history.ChangeClosed:
+			return c.Kind == history.ChangeReopened && c.Token == begun.Token
+		default:
+			return c.Kind == history.ChangeGrantEnded && c.Token == begun.Token || c.Kind == history.ChangeConverted && c.Previous == begun.Token
+		}
+	})
+	switch c.Kind { //nolint:exhaustive // the others begin nothing
+	case history.ChangeQueued, history.ChangeClosed, history.ChangeGranted, history.ChangeConverted:
+		o.busy[l.Cluster] = append(o.busy[l.Cluster], granting{l.Seq, c})
+	}
+}
+
+// count checks that each slot of each namespace has at most one owner, and no fewer than least.
+func (o *ownership) count(seq uint64, least int) {
+	named := model.Routes{everything: nil}
+	for _, all := range o.owners {
+		maps.Copy(named, all)
+	}
+	for _, namespace := range slices.Sorted(maps.Keys(named)) {
+		o.checked()
+		for slot := range model.Slots {
+			if names := o.ofSlot(namespace, slot); len(names) > 1 || len(names) < least {
+				o.broke([]uint64{seq}, "%d clusters %v serve slot %d of %s", len(names), names, slot, namespace)
+				break
+			}
+		}
+	}
+}

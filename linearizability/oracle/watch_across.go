@@ -1,0 +1,65 @@
+package oracle
+
+import (
+	"slices"
+
+	"lockstep/linearizability/history"
+)
+
+// mergedWatch is a watch in a federation. Its changes have an order only for each path.
+type mergedWatch struct {
+	watcher
+	// listed is the event of its last listing, or 0. next counts the changes of each path up to the last one since then.
+	listed uint64
+	next   map[string]int
+}
+
+// checkWatchAcross checks that a watch yields the changes of each path as its owners have made them. Only a listing excuses a gap.
+func checkWatchAcross(log *history.Log) (v Judgement) {
+	serving, watchers := owners{}, map[string]*mergedWatch{}
+	changes, foreign := map[string][]granting{}, map[history.Change]bool{}
+	for _, l := range log.Lines {
+		serving.follow(l)
+		switch e := l.Event.(type) {
+		case history.Entry:
+			for _, c := range e.Changes {
+				if c.Path == "" || c.Kind == history.ChangeRoutesSet || !serving.serves(l.Cluster, c.Path) {
+					foreign[c] = true
+				} else {
+					changes[c.Path] = append(changes[c.Path], granting{l.Seq, c})
+				}
+			}
+		case history.Watch:
+			switch one := made(watchers, e.Watcher); e.Step {
+			case history.WatchBegin:
+				one.watcher = watcher{prefix: e.Prefix, exact: e.Exact}
+				one.next = map[string]int{}
+			case history.WatchListing, history.WatchHistoryGone:
+				one.listed = l.Seq
+				clear(one.next)
+			case history.WatchChange:
+				if one.next != nil && !foreign[e.Change] {
+					one.yields(&v, l.Seq, e, changes[e.Change.Path])
+				}
+			case history.WatchEnd:
+			}
+		}
+	}
+	return v
+}
+
+// yields checks a change against all that its path has had.
+func (w *mergedWatch) yields(v *Judgement, seq uint64, e history.Watch, all []granting) {
+	v.checked()
+	i := slices.IndexFunc(all, func(g granting) bool { return g.change == e.Change })
+	switch next, known := w.next[e.Change.Path]; {
+	case i < 0 || !w.about(e.Change):
+		v.broke([]uint64{seq}, "watch %s of %s yields what no log has there: %v", e.Watcher, w.prefix, e.Change)
+		return
+	case i < next:
+		v.broke([]uint64{all[i].seq, seq}, "watch %s yields a change again, or after a later one: %v", e.Watcher, e.Change)
+	case i > next && (known || w.listed != 0 && all[i-1].seq > w.listed):
+		v.broke([]uint64{all[i-1].seq, seq}, "watch %s of %s leaves out a change: %v", e.Watcher, w.prefix, all[i-1].change)
+	}
+	w.next[e.Change.Path] = i + 1
+}
