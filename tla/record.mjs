@@ -49,7 +49,8 @@ export function record({ sim, out, seed, plan, more = [], name = `seed-${seed}` 
 export function allKinds(sim) {
   const told = spawnSync(sim, ['kinds', '-o', 'json'], { encoding: 'utf8' });
   if (told.status !== 0) throw new Error(`${sim} kinds: ${told.stderr ?? told.error}`);
-  return JSON.parse(told.stdout).map(({ name, needs }) => ({ name, datagrams: ['mangle', 'block'].includes(needs) }));
+  const ofOneCluster = JSON.parse(told.stdout).filter(({ needs }) => !needs.includes('federate'));
+  return ofOneCluster.map(({ name, needs }) => ({ name, datagrams: ['mangle', 'block'].includes(needs) }));
 }
 
 // look returns the kinds of faults that began in a run, and the number of events in its traces.
@@ -68,7 +69,7 @@ function drawn(missing) {
     const of = missing.filter((k) => k.datagrams === datagrams).map((k) => k.name);
     while (of.length > 0) flags.push(['--kinds', of.splice(0, together).join(), '--transport', datagrams ? 'auto' : 'plain']);
   }
-  return flags.length > 0 ? flags : [[], []];
+  return flags.length > 0 ? flags : [['--scene', 'mixed'], ['--scene', 'mixed']];
 }
 
 const sum = (runs) => runs.reduce((n, r) => n + r.events, 0);

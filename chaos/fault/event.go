@@ -36,13 +36,15 @@ const (
 	EventRemoval Event = 11
 	// EventRush: many callers are about to use the gateways of a node.
 	EventRush Event = 12
+	// EventMover: a mover has reached the step that its fault names.
+	EventMover Event = 13
 )
 
 var eventNames = []string{
 	"none", EventElected: "elected", EventVoteGiven: "vote-given", EventVoteTaken: "vote-taken",
 	EventOtherDisk: "other-disk", EventSilence: "silence", EventQuorumCheck: "quorum-check",
 	EventAppending: "appending", EventVoted: "voted", EventDiscarding: "discarding", EventJoining: "joining", EventRemoval: "removal",
-	EventRush: "rush",
+	EventRush: "rush", EventMover: "mover",
 }
 
 // events describes each event, and names a kind of fault that brings it about. Quorum checks and writes need none.
@@ -63,6 +65,7 @@ var events = []struct {
 	EventJoining:     {"an empty disk joins", "wiped-minority", []string{"stalled-disk"}},
 	EventRemoval:     {"an operator removes a member", "remove", []string{"crash"}},
 	EventRush:        {}, // its faults are drawn with the workload that brings it about
+	EventMover:       {}, // and these with the move
 }
 
 var deposing = []string{"depose"}

@@ -3,6 +3,7 @@ package fault
 import (
 	"context"
 	"slices"
+	"time"
 
 	"lockstep/chaos/field"
 )
@@ -43,6 +44,9 @@ type Restoration struct {
 	// Forgotten, if not empty, is a member whose disk nobody erases. Its next Exchange with ContentsOwn gives it
 	// an empty disk.
 	Forgotten string
+	// In a federation, the disks may be lost. The cluster then begins with the last backup of at least this Age, or Empty.
+	Age   time.Duration
+	Empty bool
 }
 
 // Contents says what a node finds on its disk.

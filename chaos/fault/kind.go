@@ -79,6 +79,8 @@ type Cluster struct {
 	Principals int
 	// Rates holds the clock rates of the processes whose clocks are not exact.
 	Rates map[string]Rate
+	// Federated means that there are other clusters.
+	Federated bool
 }
 
 // Possible reports whether the fault can have an effect in a cluster.
@@ -99,7 +101,7 @@ func Kinds() []Kind { return slices.Clone(kinds) }
 
 var kinds = withEvents(slices.Concat(
 	partitionKinds(), linkKinds, reachKinds, processKinds, diskKinds, clockKinds,
-	memberKinds, restoreKinds, successorKinds, identityKinds, clientKinds, rightsKinds, deposeKinds,
+	memberKinds, restoreKinds, successorKinds, identityKinds, clientKinds, rightsKinds, deposeKinds, federationKinds,
 ))
 
 // named returns the kind with that name, or false.

@@ -23,6 +23,7 @@ type values struct {
 	unsynced                           Unsynced
 	how                                ending
 	rights                             rights
+	mover                              Mover
 	// clients means that a partition also separates clients from nodes. Otherwise they reach every node.
 	clients bool
 	// refused means that the cluster accepts no new disk in place of an old one.

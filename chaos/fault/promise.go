@@ -53,4 +53,7 @@ var (
 	oneRestoreServes  = Promise{20, "ONE", "So if several nodes were restored, at most one of them ever serves."}
 	wholeBackup       = Promise{21, "RULES", "A backup is whole or refused. It contains everything that was acknowledged before it began."}
 	withinRights      = Promise{22, "RIGHTS", "Nobody acts beyond their rights."}
+	oneOwner          = Promise{23, "OWNER", "In a federation, at most one cluster serves a path."}
+	heldLocksStay     = Promise{23, "OWNER", "a held lock never moves"}
+	confirmedByAll    = Promise{23, "OWNER", "A restored or wiped cluster serves no path until it has the tables of all others."}
 )

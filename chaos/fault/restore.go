@@ -61,6 +61,7 @@ func restore(in *Injection, v values) error {
 		return errNoVictim
 	}
 	in.affects(r.Members...)
+	in.healing = append(in.healing, in.syncRoutes)
 	in.detail("%s begins the epoch", one)
 	if one := r.Forgotten; one != "" {
 		in.detail("%s has its old disk", one)
@@ -110,7 +111,7 @@ func (o *Ongoing) restore(fault int, r *Restoration) bool {
 			r.Members = append(r.Members, n.Name)
 		}
 	}
-	if sound <= voters/2 || !slices.Contains(r.From, r.Node) {
+	if sound <= voters/2 || !slices.Contains(r.From, r.Node) || o.cluster.Federated && !o.target.MayRestore(*r) {
 		return false
 	}
 	o.reshaped = true

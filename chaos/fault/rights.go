@@ -144,12 +144,16 @@ func (in *Injection) govern(list AccessList) {
 // Ungovern removes the access control list if a fault may have set one. It gives up after some time
 // without success.
 func (o *Ongoing) Ungovern(ctx context.Context) {
-	if !o.governed {
-		return
+	if o.governed {
+		o.insist(ctx, func(ctx context.Context) error { return o.target.Govern(ctx, AccessList{}) })
 	}
+}
+
+// insist repeats a request of the operator until it succeeds, for a limited time.
+func (o *Ongoing) insist(ctx context.Context, request func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*membershipTimeout)
 	defer cancel()
-	for o.target.Govern(ctx, AccessList{}) != nil {
+	for request(ctx) != nil {
 		if o.target.Wait(ctx, o.target.Now()+membershipTimeout/20) != nil {
 			return
 		}

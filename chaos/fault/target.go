@@ -27,6 +27,7 @@ type Target interface {
 	Clocks
 	Membership
 	Governance
+	Federation
 	Clients
 }
 
@@ -337,6 +338,8 @@ const (
 	CanForget
 	// CanBlock: SetLink with NoUDP or NoTCP, while processes may use either transport.
 	CanBlock
+	// CanFederate: all of Federation.
+	CanFederate
 
 	lastCapability
 )
@@ -348,7 +351,7 @@ var capabilityNames = [...]string{
 	"cut", "impair", "reset-streams", "mangle", "delay-bulk", "reset", "crash", "lose-unsynced", "pause", "suspend",
 	"slow-disk", "stall-disk", "fail-disk", "fill-disk", "rot", "skew-nodes", "skew-clients", "jump",
 	"change-members", "transfer", "snapshot", "crash-clients", "tell", "preempt",
-	"exchange-disks", "replace-disks", "intrude", "annex", "restore", "govern", "lie", "report-events", "forget", "block",
+	"exchange-disks", "replace-disks", "intrude", "annex", "restore", "govern", "lie", "report-events", "forget", "block", "federate",
 }
 
 // Has reports whether the set contains all of others.

@@ -11,7 +11,7 @@ import (
 // Core is the part of the cluster that is healed at the end of a run. Everything else stays as it
 // is.
 type Core struct {
-	// Nodes are a quorum of the voters.
+	// Nodes are a quorum of the voters of each cluster.
 	Nodes []string
 	// Clients are the healed client processes.
 	Clients []string
@@ -35,29 +35,50 @@ func (n *Nemesis) core() (Core, error) {
 		return names
 	}
 	var core Core
-	voters, reshaped := 0, n.ongoing.MembershipChanged()
-	for _, s := range n.target.Nodes() {
-		sound := !n.ongoing.Gone(s.Name)
-		if s.Voter {
-			voters++
+	for _, c := range n.clusters {
+		nodes, err := c.quorum(draw)
+		if err != nil {
+			return Core{}, err
 		}
-		// After a membership change, nodes may disagree about the members. Healing every node that
-		// was ever a member yields a quorum whichever configuration is right.
-		if sound && (s.Voter || reshaped && !n.ongoing.Unused(s.Name)) {
-			core.Nodes = append(core.Nodes, s.Name)
-		}
-	}
-	if len(core.Nodes) <= voters/2 {
-		return Core{}, ErrNoQuorum
-	}
-	if !reshaped {
-		core.Nodes = draw(core.Nodes, voters/2+1)
+		core.Nodes = append(core.Nodes, nodes...)
 	}
 	for _, c := range n.target.Clients() {
 		core.Clients = append(core.Clients, c.Name)
 	}
 	core.Clients = draw(core.Clients, n.plan.Settings.CoreClients)
 	return core, nil
+}
+
+// quorum draws the nodes of one cluster.
+func (c cluster) quorum(draw func(names []string, some int) []string) (nodes []string, err error) {
+	voters, reshaped := 0, c.ongoing.MembershipChanged()
+	for _, s := range c.target.Nodes() {
+		sound := !c.ongoing.Gone(s.Name)
+		if s.Voter {
+			voters++
+		}
+		// After a membership change, nodes may disagree about the members. Healing every node that
+		// was ever a member yields a quorum whichever configuration is right.
+		if sound && (s.Voter || reshaped && !c.ongoing.Unused(s.Name)) {
+			nodes = append(nodes, s.Name)
+		}
+	}
+	if len(nodes) <= voters/2 {
+		return nil, ErrNoQuorum
+	}
+	if !reshaped {
+		nodes = draw(nodes, voters/2+1)
+	}
+	return nodes, nil
+}
+
+func (c cluster) nodesAmong(names []string) (own []string) {
+	for _, s := range c.target.Nodes() {
+		if slices.Contains(names, s.Name) {
+			own = append(own, s.Name)
+		}
+	}
+	return own
 }
 
 // Unfinished returns the clients of the core that are not done, and whether any client runs.

@@ -355,3 +355,11 @@ func (f *fake) Tell(client string, o fault.Order) error {
 	f.told = append(f.told, fmt.Sprint(client, " ", o.Kind, " ", o.From))
 	return f.do(!f.clients[client].Running, "tell %s %+v", client, o)
 }
+
+func (f *fake) RunMover(_ context.Context, m fault.Mover) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.do(false, "mover %+v", m)
+}
+
+func (*fake) MayRestore(fault.Restoration) bool { return true }

@@ -39,6 +39,9 @@ func playOne(t *testing.T, kind fault.Kind, seed uint64) {
 	t.Helper()
 	settings := roomy()
 	target := newFake(settings, 3)
+	if kind.Needs.Has(fault.CanFederate) {
+		settings.Clusters = 2
+	}
 	one := plan.Fault{ID: 7, At: 5 * time.Second, On: kind.On, For: max(kind.MinDuration, 10*time.Second), What: fault.New(kind.Name)}
 	cluster := plan.Plan{Settings: settings}.Cluster()
 	cluster.Clients = []string{"c1", "c2", "c3"}

@@ -15,10 +15,11 @@ import (
 
 // Nemesis injects the faults of one plan into a target. Run calls Play, Heal and Keep, in this order.
 type Nemesis struct {
-	plan    plan.Plan
-	target  fault.Target
-	ongoing *fault.Ongoing
-	record  history.Recorder
+	plan plan.Plan
+	// cluster is the first of clusters. Time and client processes are the same for all.
+	cluster
+	clusters []cluster
+	record   history.Recorder
 
 	timeline timeline
 	events   events
@@ -28,6 +29,12 @@ type Nemesis struct {
 	tally  map[string]*Tally
 	// dead holds the processes that were dead at the last check.
 	dead map[string]bool
+}
+
+// cluster is a target with its active faults.
+type cluster struct {
+	target  fault.Target
+	ongoing *fault.Ongoing
 }
 
 // active is a fault that has begun and not healed.
@@ -45,13 +52,17 @@ type Tally struct {
 }
 
 // New returns a Nemesis that injects the plan's faults into target and records when each
-// begins and heals.
-func New(p plan.Plan, target fault.Target, record history.Recorder) *Nemesis {
+// begins and heals. others are the further clusters of a federation.
+func New(p plan.Plan, target fault.Target, record history.Recorder, others ...fault.Target) *Nemesis {
 	n := &Nemesis{
-		plan: p, target: target, record: record,
+		plan: p, record: record,
 		tally: map[string]*Tally{}, dead: map[string]bool{},
 	}
-	n.ongoing = fault.NewOngoing(p.Cluster(), target, func(d time.Duration, do func()) { n.timeline.put(n.now()+d, do) })
+	later := func(d time.Duration, do func()) { n.timeline.put(n.now()+d, do) }
+	for i, t := range append([]fault.Target{target}, others...) {
+		n.clusters = append(n.clusters, cluster{t, fault.NewOngoing(p.ClusterAt(i), t, later)})
+	}
+	n.cluster = n.clusters[0]
 	return n
 }
 
@@ -89,8 +100,10 @@ func (n *Nemesis) Play(ctx context.Context) error {
 }
 
 func (n *Nemesis) broken() error {
-	if err := n.ongoing.Err(); err != nil {
-		return fmt.Errorf("nemesis: the target failed: %w", err)
+	for _, c := range n.clusters {
+		if err := c.ongoing.Err(); err != nil {
+			return fmt.Errorf("nemesis: the target failed: %w", err)
+		}
 	}
 	return nil
 }
@@ -113,7 +126,8 @@ func (n *Nemesis) arm(f plan.Fault) {
 
 // begin starts a fault if there is a process to affect. subject is the node of the fault's event, or "".
 func (n *Nemesis) begin(f plan.Fault, subject string) {
-	in, begun := n.ongoing.Begin(f.ID, f.For, f.What, subject, random.New(n.plan.Seed, random.ForAims, uint64(f.ID)))
+	c := n.clusters[int(f.In)%len(n.clusters)]
+	in, begun := c.ongoing.Begin(f.ID, f.For, f.What, subject, random.New(n.plan.Seed, random.ForAims, uint64(f.ID)))
 	if !begun {
 		return
 	}
@@ -138,8 +152,12 @@ func (n *Nemesis) tallyOf(kind string) *Tally {
 }
 
 func (n *Nemesis) tell(a active, edge history.FaultEdge) {
+	parameters := a.injection.Parameters()
+	if len(n.clusters) > 1 {
+		parameters = "in=" + plan.ClusterName(int(a.In)%len(n.clusters)) + " " + parameters
+	}
 	n.record.Record(history.Fault{
-		ID: uint64(a.ID), Name: a.Kind(), Edge: edge, Parameters: a.injection.Parameters(), Injected: a.injection.Affected(),
+		ID: uint64(a.ID), Name: a.Kind(), Edge: edge, Parameters: parameters, Injected: a.injection.Affected(),
 	})
 }
 
@@ -155,20 +173,22 @@ func (n *Nemesis) look() {
 
 func (n *Nemesis) revive(which func(name string) bool) {
 	dead := map[string]bool{}
-	see := func(name string, lives bool) {
+	see := func(of cluster, name string, lives bool) {
 		switch {
-		case lives || !which(name) || n.ongoing.Busy(name):
+		case lives || !which(name) || slices.ContainsFunc(n.clusters, func(c cluster) bool { return c.ongoing.Busy(name) }):
 		case n.dead[name]:
-			n.ongoing.Restart(name)
+			of.ongoing.Restart(name)
 		default:
 			dead[name] = true
 		}
 	}
-	for _, s := range n.target.Nodes() {
-		see(s.Name, s.Running)
+	for _, c := range n.clusters {
+		for _, s := range c.target.Nodes() {
+			see(c, s.Name, s.Running)
+		}
 	}
 	for _, s := range n.target.Clients() {
-		see(s.Name, s.Running || s.Done)
+		see(n.cluster, s.Name, s.Running || s.Done)
 	}
 	n.dead = dead
 }
@@ -183,7 +203,9 @@ func (n *Nemesis) Heal(ctx context.Context) (Core, error) {
 	if err != nil {
 		return Core{}, err
 	}
-	n.ongoing.Heal(core.Nodes, core.Clients)
+	for _, c := range n.clusters {
+		c.ongoing.Heal(c.nodesAmong(core.Nodes), core.Clients)
+	}
 	for _, a := range n.active {
 		if !a.injection.Holds() {
 			n.tell(a, history.FaultHeals)
@@ -198,7 +220,9 @@ func (n *Nemesis) Heal(ctx context.Context) (Core, error) {
 
 // stop ends all pending and running fault actions.
 func (n *Nemesis) stop() {
-	n.ongoing.StopBackground()
+	for _, c := range n.clusters {
+		c.ongoing.StopBackground()
+	}
 	n.timeline = timeline{}
 }
 

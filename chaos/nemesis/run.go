@@ -3,6 +3,7 @@ package nemesis
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"lockstep/chaos/plan"
@@ -55,6 +56,7 @@ func (n *Nemesis) Run(ctx context.Context, settle func(context.Context, *Outcome
 	kept := make(chan error, 1)
 	go func() { kept <- n.Keep(keeping, core) }()
 	n.ongoing.Ungovern(ctx) // needs a quorum, so a node that halts meanwhile must be started again
+	n.ongoing.SyncRoutes(ctx)
 	n.record.Record(history.Phase{Name: history.PhaseHealed, Nodes: core.Nodes, Clients: core.Clients})
 	healed := n.target.Now()
 	err = settle(ctx, &o)
@@ -77,6 +79,12 @@ func Header(p plan.Plan, target string, limits history.Limits, mutants []string)
 	}
 	for _, n := range p.Settings.Nodes() {
 		h.Nodes = append(h.Nodes, n.Name)
+	}
+	if p.Settings.Federated() {
+		for i := range p.Settings.Clusters {
+			c := p.ClusterAt(i)
+			h.Clusters = append(h.Clusters, history.Cluster{Name: plan.ClusterName(i), Nodes: slices.Concat(c.Voters, c.Nonvoters, c.Spares)})
+		}
 	}
 	return h
 }

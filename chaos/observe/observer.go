@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"sync/atomic"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -15,6 +16,8 @@ type Observer struct {
 	now     func() time.Duration
 	// base is added to call numbers, because each incarnation of a process counts from 1.
 	base uint64
+	// dialed counts the clients that this one has made for single clusters. Each of them counts its calls from 1, too.
+	dialed *atomic.Uint64
 }
 
 var _ traffic.Observer = (*Observer)(nil)
@@ -22,7 +25,16 @@ var _ traffic.Observer = (*Observer)(nil)
 // New returns an observer for one incarnation, counted from 1, of the named client process. now
 // returns true time.
 func New(process string, incarnation uint64, record history.Recorder, now func() time.Duration) *Observer {
-	return &Observer{process: process, record: record, now: now, base: (incarnation - 1) << 32}
+	return &Observer{process: process, record: record, now: now, base: (incarnation - 1) << 32, dialed: new(atomic.Uint64)}
+}
+
+// Dialed implements traffic.Observer.
+func (o *Observer) Dialed(cluster string) traffic.Observer {
+	const shift = 48
+	inner := *o
+	inner.record = history.RecorderIn{Cluster: cluster, Next: o.record}
+	inner.base = o.base%(1<<shift) + o.dialed.Add(1)<<shift
+	return &inner
 }
 
 // Now implements traffic.Observer.
@@ -62,6 +74,3 @@ func (o *Observer) SessionChanged(c traffic.SessionChange) {
 	}
 	o.record.Record(e)
 }
-
-// Dialed implements traffic.Observer.
-func (*Observer) Dialed(string) traffic.Observer { return nil }

@@ -60,11 +60,13 @@ const (
 	// SceneFailover is a healthy cluster that loses one machine or process after the other, while clients
 	// ask for free locks all the time. No single failure may keep a client waiting for long.
 	SceneFailover Scene = 6
+	// SceneFederation has two or three clusters, between which ranges move.
+	SceneFederation Scene = 7
 )
 
 var scenes = []string{
 	SceneMixed: "mixed", SceneIdle: "idle", SceneLoad: "load",
-	SceneRatesAtBound: "rates-at-bound", SceneRatesBeyond: "rates-beyond", SceneFailover: "failover",
+	SceneRatesAtBound: "rates-at-bound", SceneRatesBeyond: "rates-beyond", SceneFailover: "failover", SceneFederation: "federation",
 }
 
 // String returns the name that ParseScene accepts.
@@ -99,6 +101,8 @@ func Draw(seed uint64, limits Limits) Plan {
 		d.rates(2 * fault.Bound)
 	case SceneFailover:
 		d.failover()
+	case SceneFederation:
+		d.federation()
 	}
 	d.network()
 	if limits.Duration > 0 {

@@ -23,7 +23,7 @@ import (
 func genLimits() *rapid.Generator[Limits] {
 	return rapid.Custom(func(t *rapid.T) Limits {
 		return Limits{
-			Scene:      Scene(rapid.IntRange(0, 5).Draw(t, "scene")),
+			Scene:      rapid.SampledFrom([]Scene{0, 1, 2, 3, 4, 5, SceneFederation}).Draw(t, "scene"),
 			Duration:   rapid.SampledFrom([]time.Duration{0, 0, time.Second, 10 * time.Minute}).Draw(t, "duration"),
 			Can:        fault.Capabilities(rapid.Uint64().Draw(t, "can")) & fault.AllCapabilities,
 			Transport:  Transport(rapid.IntRange(0, 4).Draw(t, "transport")),
@@ -119,11 +119,15 @@ func TestUsualSettingsAreProductions(t *testing.T) {
 // TestSwarmCoversEverything checks that some seeds together draw every kind of fault, every step
 // and a non-default value of every setting, and that no two plans are equal.
 func TestSwarmCoversEverything(t *testing.T) {
-	const seeds = 400
+	const seeds, federations = 400, 50
 	kindsDrawn, possible, steps, settings := map[string]int{}, map[string]int{}, map[string]int{}, map[string]int{}
 	texts := map[string]bool{}
-	for seed := range uint64(seeds) {
-		p := Draw(seed, Limits{Transport: Auto})
+	for seed := range uint64(seeds + federations) {
+		limits := Limits{Transport: Auto}
+		if seed >= seeds {
+			limits.Scene = SceneFederation
+		}
+		p := Draw(seed, limits)
 		texts[p.String()] = true
 		seen := map[string]bool{}
 		for _, f := range p.Faults {
@@ -152,7 +156,7 @@ func TestSwarmCoversEverything(t *testing.T) {
 			}
 		}
 	}
-	assert.Len(t, texts, seeds)
+	assert.Len(t, texts, seeds+federations)
 	for _, k := range fault.Kinds() {
 		assert.Greater(t, kindsDrawn[k.Name]*100, possible[k.Name]*10,
 			"%s is drawn in %d of %d seeds", k.Name, kindsDrawn[k.Name], possible[k.Name])

@@ -64,6 +64,8 @@ type Fault struct {
 	Delay     time.Duration
 	// For is the duration, at least the minimum of the fault's kind.
 	For time.Duration
+	// In is the index of the fault's cluster, modulo the number of clusters.
+	In uint8
 	// What is the fault's effect.
 	What *fault.Effect
 }
@@ -87,11 +89,25 @@ const (
 )
 
 // Nodes returns all nodes of the plan, in order.
-func (s Settings) Nodes() []Node {
+func (s Settings) Nodes() (all []Node) {
+	for i := range s.Clusters {
+		all = append(all, s.NodesOf(i)...)
+	}
+	return all
+}
+
+var clusterNames = []string{"a", "b", "c"}
+
+// ClusterName returns the name of the cluster with an index, in a federation.
+func ClusterName(index int) string { return clusterNames[index] }
+
+// NodesOf returns the nodes of the cluster with an index, in order.
+func (s Settings) NodesOf(index int) []Node {
 	var nodes []Node
+	first := 1 + index*(s.Voters+s.Nonvoters+s.Spares)
 	add := func(n int, role NodeRole) {
 		for range n {
-			nodes = append(nodes, Node{Name: "n" + strconv.Itoa(len(nodes)+1), Role: role})
+			nodes = append(nodes, Node{Name: "n" + strconv.Itoa(first+len(nodes)), Role: role})
 		}
 	}
 	add(s.Voters, Voter)
@@ -100,10 +116,14 @@ func (s Settings) Nodes() []Node {
 	return nodes
 }
 
-// Cluster returns what faults have to know of the plan.
-func (p Plan) Cluster() fault.Cluster {
+// Cluster returns what faults have to know of the plan's first cluster.
+func (p Plan) Cluster() fault.Cluster { return p.ClusterAt(0) }
+
+// ClusterAt returns the same of the cluster with an index.
+func (p Plan) ClusterAt(index int) fault.Cluster {
 	c := fault.Cluster{Clients: p.Clients(), Principals: p.Settings.Principals, Rates: map[string]fault.Rate{}}
-	for _, n := range p.Settings.Nodes() {
+	c.Federated = p.Settings.Federated()
+	for _, n := range p.Settings.NodesOf(index) {
 		switch n.Role {
 		case Voter:
 			c.Voters = append(c.Voters, n.Name)
@@ -141,6 +161,9 @@ func (p Plan) Intruders() []string {
 
 // Admits reports whether a kind of fault could have been drawn for the plan. Only some plans have faults that begin at events.
 func (p Plan) Admits(k fault.Kind) bool {
+	if p.Settings.Federated() { // it has few faults of other kinds
+		return k.Needs.Has(fault.CanFederate)
+	}
 	hasPairs := slices.ContainsFunc(p.Faults, func(f Fault) bool {
 		return f.On != 0 && f.On != fault.EventRush && f.On.IsStep() == k.On.IsStep()
 	})
@@ -157,6 +180,12 @@ func Actions[A Action](p Plan) (all []A) {
 		}
 	}
 	return all
+}
+
+// UsesDefaultSessions reports whether a step lets the client choose its session.
+func (p Plan) UsesDefaultSessions() bool {
+	return slices.ContainsFunc(Actions[*Acquire](p), func(a *Acquire) bool { return a.Through == Client }) ||
+		slices.ContainsFunc(Actions[*Write](p), func(a *Write) bool { return a.Routed })
 }
 
 // WorkersOf returns the workers of one client process, in the plan's order.
@@ -217,6 +246,7 @@ func (f *Fault) fields() []field.Field {
 		fault.EventField("since", &f.Since),
 		fault.EventField("on", &f.On),
 		field.Duration("delay", &f.Delay, 0, time.Hour, 0),
+		field.OneOf("in", &f.In, clusterNames, 0),
 	}
 }
 

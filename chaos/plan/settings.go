@@ -30,6 +30,9 @@ type Settings struct {
 	// added when there is a leader. Spares have the names after those and run only once a fault
 	// adds them.
 	Voters, Nonvoters, Spares int
+	// Clusters is the number of such clusters: a, b and c. Several form a federation, in which a begins with all paths. The numbers of
+	// the nodes go on from one cluster to the next. Only the simulator can run several.
+	Clusters int
 	// OldVoters is the number of voters, from n1 on, whose processes are of an earlier version if they start before the true
 	// time UpgradeAt. That version does not support the highest cluster version.
 	OldVoters int
@@ -114,6 +117,9 @@ const (
 	// nanosecond.
 	GraceSmallest Grace = 1
 )
+
+// Federated reports whether there are several clusters.
+func (s Settings) Federated() bool { return s.Clusters > 1 }
 
 // ElectionTimeout returns the election timeout: Election percent of HeartbeatTimeout.
 func (s Settings) ElectionTimeout() time.Duration { return percentOf(s.HeartbeatTimeout, s.Election) }

@@ -39,6 +39,7 @@ func (s *Settings) commonFields() []field.Field {
 		field.Duration("grant-within", &s.GrantWithin, 0, minute, 0),
 		field.Duration("restart-after", &s.RestartAfter, 10*ms, minute, sec),
 
+		field.Count("clusters", &s.Clusters, 1, len(clusterNames), 1),
 		field.Count("voters", &s.Voters, 1, 5, 3),
 		field.Count("nonvoters", &s.Nonvoters, 0, 2, 0),
 		field.Count("spares", &s.Spares, 0, 3, 0),

@@ -51,8 +51,8 @@ type Acquire struct {
 	// Timeout is the timeout of the acquire's context; 0 means none. A short one causes a
 	// cancellation.
 	Timeout time.Duration
-	// Through selects the part of the client to use. DoFunc and Locker acquire and release by
-	// themselves: they ignore Again and support only EndRelease.
+	// Through selects the part of the client to use. All but Handle
+	// ignore Again and support only EndRelease.
 	Through Through
 	// Owner is the owner ID that the application chose; 0 means a new one.
 	Owner int
@@ -117,6 +117,8 @@ type Write struct {
 	Checked bool
 	// Clear removes the value.
 	Clear bool
+	// Routed writes with client.Client.SetValue instead of the worker's session.
+	Routed bool
 	// Timeout is the timeout of the context; 0 means none.
 	Timeout time.Duration
 }
@@ -278,6 +280,7 @@ func (a *Burst) fields() []field.Field {
 func (a *Write) fields() []field.Field {
 	return []field.Field{
 		path("path", &a.Path, "/a"), field.Yes("late", &a.Late), field.Yes("checked", &a.Checked), field.Yes("clear", &a.Clear),
+		field.Yes("routed", &a.Routed),
 		field.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
 	}
 }

@@ -31,3 +31,5 @@ func (unsupported) SetRate(string, fault.Rate) error                { return fau
 func (unsupported) Backup(context.Context) error                    { return fault.ErrUnsupported }
 func (unsupported) Snapshot(context.Context, string) error          { return fault.ErrUnsupported }
 func (unsupported) Transfer(context.Context, string) error          { return fault.ErrUnsupported }
+func (unsupported) RunMover(context.Context, fault.Mover) error     { return fault.ErrUnsupported }
+func (unsupported) MayRestore(fault.Restoration) bool               { return false }

@@ -127,7 +127,10 @@ func (v lockRequest) acquireOptions() (options []client.LockOption) {
 
 // acquire runs an acquire step.
 func (w *worker) acquire(ctx context.Context, a *plan.Acquire) bool {
-	session := w.slot.session(ctx, w.name)
+	if a.Through == plan.Client {
+		return w.throughClient(ctx, w.lockRequest(nil, a))
+	}
+	session := w.slot.sessionFor(ctx, w.name, a.Path)
 	if session == nil {
 		return false
 	}

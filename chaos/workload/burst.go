@@ -13,7 +13,7 @@ import (
 
 // burst lets many owners request locks at the same moment. It returns false if none got one.
 func (w *worker) burst(ctx context.Context, a *plan.Burst) bool {
-	session := w.slot.session(ctx, w.name)
+	session := w.slot.sessionFor(ctx, w.name, a.Path)
 	if session == nil {
 		return false
 	}

@@ -28,7 +28,7 @@ func change(e client.Event) history.Change {
 	if e.Value != nil {
 		c.Value = value(*e.Value)
 	}
-	if e.Kind == client.EventSessionOpened || e.Kind == client.EventACLSet {
+	if e.Kind == client.EventSessionOpened || e.Kind == client.EventACLSet || c.Kind == history.ChangeRoutesSet {
 		c.Name = e.Principal
 	}
 	return c

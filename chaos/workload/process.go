@@ -117,7 +117,7 @@ func Run(ctx context.Context, cfg Config, deps Deps) error {
 
 // newProcess returns a process without a client. If only names a node, it visits that node on a tour.
 func newProcess(cfg Config, deps Deps, only string) *process {
-	p := &process{cfg: cfg, deps: deps, only: only, mono: deps.Clocks.Mono, record: deps.Record, ended: map[client.SessionID]bool{}}
+	p := &process{cfg: cfg, deps: deps, only: only, mono: deps.Clocks.Mono, record: deps.Record, ended: map[sessionID]bool{}}
 	p.backdating, _ = deps.Record.(Backdating)
 	p.validities = newValidities(p)
 	for _, n := range cfg.Plan.Settings.Nodes() {
@@ -188,7 +188,7 @@ type process struct {
 	// slots holds the workers' sessions, in the plan's order.
 	slots []*slot
 	// ended holds the sessions that this process has ended itself.
-	ended map[client.SessionID]bool
+	ended map[sessionID]bool
 	// hands counts the one-off workers created for orders.
 	hands int
 }
@@ -262,13 +262,20 @@ func (p *process) hand() string {
 // call records the beginning of an operation and returns its number.
 func (p *process) call(c history.Call) uint64 {
 	c.Op, c.Client = p.deps.NextOp(), p.cfg.Client
+	if !p.cfg.Plan.Settings.Federated() {
+		c.Cluster = ""
+	}
 	p.record.Record(c)
 	return c.Op
 }
 
-// in names the session in which an operation is called.
+// in names the session in which an operation is called. s is nil if the client chooses one.
 func in(s *client.Session, c history.Call) history.Call {
+	if s == nil {
+		return c
+	}
 	c.Session, c.Incarnation = uint64(s.ID()), s.Credential().Incarnation
+	c.Cluster = s.Credential().Cluster
 	return c
 }
 

@@ -15,7 +15,7 @@ const revokeTimeout = 5 * time.Second
 // revoke takes a lock from the holder that the nodes know. The log shows the service's decision,
 // and the losing client records its validity.
 func (w *worker) revoke(ctx context.Context, a *plan.Revoke) bool {
-	session := w.slot.session(ctx, w.name)
+	session := w.slot.sessionFor(ctx, w.name, a.Path)
 	if session == nil {
 		return false
 	}

@@ -18,7 +18,7 @@ type gathered struct {
 
 // acquireAll runs a step that acquires several locks at once.
 func (w *worker) acquireAll(ctx context.Context, a *plan.AcquireAll) bool {
-	session := w.slot.session(ctx, w.name)
+	session := w.slot.sessionFor(ctx, w.name, a.Locks[0].Path)
 	if session == nil {
 		return false
 	}

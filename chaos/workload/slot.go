@@ -27,6 +27,9 @@ type slot struct {
 	busy    chan struct{}
 	mu      sync.Mutex
 	current *client.Session
+
+	// at is the client of the cluster in which the next session opens, or nil for the process's own. busy guards it.
+	at *client.Client
 }
 
 func newSlot(p *process, worker string) *slot {
@@ -105,8 +108,9 @@ func (s *slot) open(ctx context.Context, worker string, ttl time.Duration, grace
 	if share > 0 {
 		options = append(options, client.WithGrace(share))
 	}
-	op := s.p.call(history.Call{Worker: worker, Operation: history.OpOpenSession, TTL: ttl, Grace: share})
-	session, err := s.p.client.NewSession(ctx, options...)
+	at := cmp.Or(s.at, s.p.client)
+	op := s.p.call(history.Call{Worker: worker, Operation: history.OpOpenSession, Cluster: at.Cluster(), TTL: ttl, Grace: share})
+	session, err := at.NewSession(ctx, options...)
 	if err != nil {
 		s.p.failed(op, history.OpOpenSession, err)
 		return nil
@@ -142,7 +146,7 @@ func (s *slot) opened(op uint64, session *client.Session) {
 // take.
 func (s *slot) takeOver(ctx context.Context, worker string, c client.Credential) *client.Session {
 	s.vacate(ctx, worker)
-	op := s.p.call(history.Call{Worker: worker, Operation: history.OpTakeOver, Session: uint64(c.Session)})
+	op := s.p.call(history.Call{Worker: worker, Operation: history.OpTakeOver, Session: uint64(c.Session), Cluster: c.Cluster})
 	session, err := s.p.client.TakeOver(ctx, c)
 	if err != nil {
 		s.p.failed(op, history.OpTakeOver, err)
@@ -199,7 +203,7 @@ func (p *process) part(ctx context.Context, worker string, session *client.Sessi
 		do = session.Leave
 	} else {
 		p.mu.Lock()
-		p.ended[session.ID()] = true
+		p.ended[idOf(session)] = true
 		p.mu.Unlock()
 	}
 	err := do(ctx)
@@ -210,9 +214,10 @@ func (p *process) part(ctx context.Context, worker string, session *client.Sessi
 // listen records the state changes of a session until it is over, and the end of its context.
 func (p *process) listen(session *client.Session) {
 	c, events := session.Credential(), session.Events()
+	record := history.RecorderIn{Cluster: c.Cluster, Next: p.record}
 	context.AfterFunc(session.Context(), func() {
 		p.mono.Now() // a stopped process records nothing
-		p.record.Record(history.Session{
+		record.Record(history.Session{
 			Client: p.cfg.Client, Session: uint64(c.Session), Incarnation: c.Incarnation, State: history.SessionExpired,
 			Cause: context.Cause(session.Context()).Error(), Told: true,
 		})
@@ -221,7 +226,7 @@ func (p *process) listen(session *client.Session) {
 		for e := range events {
 			state := history.SessionState(e.State)
 			p.mu.Lock()
-			if e.State == client.StateExpired && p.ended[c.Session] {
+			if e.State == client.StateExpired && p.ended[idOf(session)] {
 				state = history.SessionEnded
 			}
 			p.mu.Unlock()
@@ -232,7 +237,7 @@ func (p *process) listen(session *client.Session) {
 			if e.Cause != nil {
 				news.Cause = e.Cause.Error()
 			}
-			p.record.Record(news)
+			record.Record(news)
 		}
 	})
 }

@@ -11,9 +11,12 @@ import (
 // write writes the value of a lock under a current or former grant of the worker, or without naming
 // a grant.
 func (w *worker) write(ctx context.Context, a *plan.Write) bool {
-	session := w.slot.session(ctx, w.name)
-	if session == nil {
-		return false
+	var session *client.Session
+	if !a.Routed {
+		session = w.slot.sessionFor(ctx, w.name, a.Path)
+		if session == nil {
+			return false
+		}
 	}
 	c := history.Call{Path: a.Path, Checked: a.Checked, Version: uint64(w.versions[a.Path])}
 	if !a.Checked {
@@ -36,7 +39,7 @@ func (w *worker) writeAsHolder(ctx context.Context, v lockRequest, h *holding) {
 	}, false /* clears */)
 }
 
-// writeValue writes a unique value, or clears the value, as the call says.
+// writeValue writes a unique value, or clears the value, as the call says. s is nil if the client chooses the session.
 func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Call, clears bool) bool {
 	c.Worker, c.Operation = w.name, history.OpSetValue
 	if !clears {
@@ -53,8 +56,12 @@ func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Ca
 	if c.GoesWithGrant {
 		options = append(options, client.UntilReleased())
 	}
+	set := w.client.SetValue
+	if s != nil {
+		set = s.SetValue
+	}
 	op := w.call(in(s, c))
-	version, err := s.SetValue(ctx, c.Path, []byte(c.Data), options...)
+	version, err := set(ctx, c.Path, []byte(c.Data), options...)
 	if err != nil {
 		w.failed(op, c.Operation, err)
 		return false

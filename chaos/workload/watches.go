@@ -18,6 +18,7 @@ type watching struct {
 
 	// prefix is the watched prefix. news receives a signal when the watch has reported something.
 	prefix string
+	exact  bool
 	news   chan struct{}
 
 	mu   sync.Mutex
@@ -46,7 +47,7 @@ func (w *worker) watch(ctx context.Context, a *plan.Watch) {
 	w.begun++
 	begin.Watcher = w.name + "/" + itoa(w.cfg.Incarnation) + "." + itoa(w.begun)
 	ctx, stop := context.WithCancel(ctx)
-	next := &watching{stop: stop, done: make(chan struct{}), prefix: a.Prefix, news: make(chan struct{}, 1)}
+	next := &watching{stop: stop, done: make(chan struct{}), prefix: a.Prefix, exact: a.Exact, news: make(chan struct{}, 1)}
 	w.watches[a.Slot] = next
 	w.record.Record(begin)
 	w.listening.Go(func() {
@@ -143,6 +144,8 @@ func (w *worker) hearAll(ctx context.Context) {
 		path := s.prefix
 		if path == "/" {
 			path = watched
+		} else if w.cfg.Plan.Settings.Federated() && !s.exact {
+			path += watched // a spread namespace has no lock itself
 		}
 		a := &plan.Acquire{Path: path, Mode: plan.Shared, Wait: plan.Forever, Through: plan.Handle, End: plan.EndRelease}
 		for tries := 0; !w.acquire(ctx, a) || !w.heard(ctx, s, w.last.grant.Token()); tries++ {

@@ -26,7 +26,7 @@ func addRecipeFlags(cmd *cobra.Command) *recipeFlags {
 	r := new(recipeFlags)
 	flags, limits := cmd.Flags(), &r.given.Limits
 	flags.Var(&limits.Transport, "transport", transportHelp+" (default: chosen by the seed)")
-	flags.StringVar(&r.scene, "scene", "", "workload and faults of the run: "+strings.Join(scenes(), ", ")+" (default mixed)")
+	flags.StringVar(&r.scene, "scene", "", "workload and faults of the run: "+strings.Join(scenes(), ", ")+" (default: mostly mixed)")
 	flags.DurationVar(&limits.Duration, "time", 0, "virtual time under faults (default: chosen by the seed)")
 	flags.StringSliceVar(&limits.Kinds, "kinds", nil, "inject faults of exactly these kinds; lockstep-sim kinds lists them")
 	flags.BoolVar(&limits.Calm, "calm", false, "inject no faults")
@@ -107,7 +107,7 @@ func checkNames(cmd *cobra.Command, flag string, words, of []string) error {
 
 func scenes() []string {
 	var names []string
-	for s := plan.SceneMixed; s <= plan.SceneFailover; s++ {
+	for s := plan.SceneMixed; s <= plan.SceneFederation; s++ {
 		names = append(names, s.String())
 	}
 	return names

@@ -15,7 +15,7 @@ var actions = map[history.ChangeKind][]audit.Action{
 	history.ChangeGranted: {audit.Granted}, history.ChangeConverted: {audit.Converted},
 	history.ChangeRevoking: {audit.Revoking}, history.ChangeLeftBehind: {audit.LeftLocked},
 	history.ChangeValueSet: {audit.ValueSet}, history.ChangeValueCleared: {audit.ValueCleared},
-	history.ChangeRulesSet: {audit.PolicySet}, history.ChangeACLSet: {audit.RightsSet},
+	history.ChangeRulesSet: {audit.PolicySet}, history.ChangeACLSet: {audit.RightsSet}, history.ChangeRoutesSet: {audit.RoutesSet},
 	history.ChangeGrantEnded: {audit.Released, audit.Revoked}, // a holder may release because it was asked to
 	history.ChangeQueued:     {audit.LeaseQueued},             // only that of a lease
 }

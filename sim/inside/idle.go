@@ -55,6 +55,9 @@ func (i *Checker) Idleness(nodes, unhealed, connections int) *Idleness {
 	return d
 }
 
+// AllowSessions says that each open client may keep a session of its own, as after Client.Acquire.
+func (d *Idleness) AllowSessions() { d.units["i"] = d.units["c"] }
+
 // isIdle reports whether n is within the limit for a name.
 func (d *Idleness) isIdle(name string, n int) bool {
 	text, limit := cmp.Or(d.limits[name], "0"), 0
@@ -65,7 +68,7 @@ func (d *Idleness) isIdle(name string, n int) bool {
 		return n > 0 && d.units["o"] > 0
 	}
 	for term := range strings.SplitSeq(text, "+") {
-		digits := strings.TrimRight(term, "nucoksd")
+		digits := strings.TrimRight(term, "nucoksdi")
 		factor, err := strconv.Atoi(digits)
 		if err != nil {
 			panic(fmt.Sprintf("inside: idle.txt has the invalid limit %q", text))

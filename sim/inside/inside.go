@@ -46,6 +46,8 @@ type Checker struct {
 	pipes []*pipe
 
 	serving *serving.Monitor
+	// others are the results of Another.
+	others []*Checker
 }
 
 // New returns a Checker with the named oracles switched off.
@@ -61,6 +63,21 @@ func New(silent ...string) *Checker {
 	i.raft.init()
 	i.serving = i.newServing()
 	return i
+}
+
+// Another returns a Checker for another log: that of another cluster, or of this one after it has lost its data. The new Checker knows
+// no process yet. Its findings are part of this one's Report.
+func (i *Checker) Another() *Checker {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	other := New()
+	other.silent = i.silent
+	other.events = i.events
+	other.now = i.now
+	other.nodes = i.nodes
+	other.serving.InheritFaults(i.serving)
+	i.others = append(i.others, other)
+	return other
 }
 
 // Follow sets the function that returns the number of events in the history, which dates each
@@ -82,7 +99,18 @@ func (i *Checker) Renewed() {
 func (i *Checker) Report() Report {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	return Report{Findings: slices.Clone(i.report.Findings), Checks: maps.Clone(i.report.Checks), Rules: maps.Clone(i.report.Rules)}
+	all := Report{Findings: slices.Clone(i.report.Findings), Checks: maps.Clone(i.report.Checks), Rules: maps.Clone(i.report.Rules)}
+	for _, other := range i.others {
+		more := other.Report()
+		all.Findings = append(all.Findings, more.Findings...)
+		for oracle, n := range more.Checks {
+			all.Checks[oracle] += n
+		}
+		for rule, n := range more.Rules {
+			all.Rules[rule] += n
+		}
+	}
+	return all
 }
 
 // checked counts a comparison. The caller holds mu.

@@ -83,7 +83,7 @@ func Judge(log *history.Log, p plan.Plan, known program.RunResult, opts Options)
 	for _, f := range known.Inside.Findings {
 		j.found(f.Oracle, oracle.Judgement{Broken: 1, Findings: []Finding{f}})
 	}
-	for _, o := range append(oracle.Within(opts.Steps), oracle.States) {
+	for _, o := range oracle.For(log.Header(), opts.Steps) {
 		if slices.Contains(opts.Silent, o.Name) {
 			continue
 		}

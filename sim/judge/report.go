@@ -64,7 +64,7 @@ func (j *Judged) Report() Report {
 		r.Run.Lasted = j.History.Lines[n-1].At
 	}
 	names := map[Verdict][]string{}
-	for _, o := range append(oracle.All(), oracle.States) {
+	for _, o := range oracle.For(j.History.Header(), 0 /* steps */) {
 		found, asked := j.Oracles[o.Name]
 		a := OracleResult{o.Name, o.Claim, worst(found.Findings), found}
 		switch {

@@ -210,3 +210,17 @@ func replaced(by plan.Plan) func(*plan.Plan) {
 		*p = own
 	}
 }
+
+// stallingAt freezes the movers that stall at one step, for longer than a drain lasts.
+func stallingAt(step string) func(*plan.Plan) {
+	return func(p *plan.Plan) {
+		for i, f := range p.Faults {
+			for _, value := range f.What.Fields() {
+				if f.What.Kind() == "stalled-move" && value.Name == "step" {
+					_ = value.Set(step) // the hints name valid steps
+					p.Faults[i].For = 8 * time.Second
+				}
+			}
+		}
+	}
+}

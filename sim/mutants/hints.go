@@ -28,6 +28,11 @@ func few(names ...string) plan.Limits {
 	return plan.Limits{Kinds: names, Calm: len(names) == 0, MaxClients: 2, MaxRate: 20}
 }
 
+// federation draws federations with plain moves and these faults.
+func federation(names ...string) plan.Limits {
+	return plan.Limits{Scene: plan.SceneFederation, Kinds: names, Calm: len(names) == 0}
+}
+
 // hints lists the mutants that seldom take effect in unrestricted runs, except those that have a written plan.
 var hints = map[string]hint{
 	"readers-pass-writer":         {limits: few(), adjust: readersAndWriters},
@@ -118,6 +123,21 @@ var hints = map[string]hint{
 	"sessions-show-hidden": {limits: plan.Limits{Calm: true}, adjust: all(hot, countingSessions, with(
 		"at=3s for=8s rights who=client may=acquire at=/a/b all=nothing",
 	))},
+
+	// Federations.
+	"give-while-held":                {limits: federation()},
+	"give-during-lock-delay":         {limits: federation()},
+	"write-while-draining":           {limits: federation()},
+	"counter-not-raised":             {limits: federation()},
+	"floor-without-route":            {limits: federation()},
+	"slot-ignores-tag":               {limits: federation()},
+	"slot-of-whole-path":             {limits: federation()},
+	"watch-survives-move":            {limits: federation()},
+	"give-after-drain-lapsed":        {limits: federation("stalled-move"), adjust: stallingAt("copied")},
+	"late-copy":                      {limits: federation("stalled-move"), adjust: stallingAt("copying")},
+	"moving-before-lease-repetition": {limits: federation()},
+	"restored-cluster-serves":        {limits: federation("old-backup")},
+	"no-new-numbers":                 {limits: federation("old-backup")},
 
 	// These show only in a small directed plan, which replaces the drawn one.
 	"decision-of-old-term":           {adjust: directed("silences")},

@@ -81,7 +81,7 @@ func Page(w io.Writer, j *judge.Judged) error {
 	}
 	until := r.shows(first)
 	for _, l := range r.Lines[max(0, int(until)-maxEvents):until] {
-		p.Events = append(p.Events, r.moment(l.Seq, r.describe(l.Event), first))
+		p.Events = append(p.Events, r.moment(l.Seq, r.describe(l.Cluster, l.Event), first))
 	}
 	p.draw(r, first)
 	for name, order := range (oracle.Porcupine{}).Pages(&r.Log) {
@@ -99,7 +99,7 @@ func Page(w io.Writer, j *judge.Judged) error {
 // found fills in the first finding.
 func (p *page) found(r *run, f judge.Finding) {
 	p.Oracle = f.Oracle
-	for _, o := range append(oracle.All(), oracle.States) {
+	for _, o := range oracle.For(r.Header(), 0 /* steps */) {
 		if o.Name == f.Oracle {
 			p.Promise = o.Claim
 		}

@@ -19,11 +19,16 @@ type run struct {
 	// returned contains the operations that returned.
 	returned map[uint64]bool
 	// clients maps each session to its clients.
-	clients map[uint64][]string
+	clients map[session][]string
+}
+
+type session struct {
+	cluster string
+	id      uint64
 }
 
 func newRun(log *history.Log) *run {
-	r := &run{calls: map[uint64]history.Call{}, returned: map[uint64]bool{}, clients: map[uint64][]string{}}
+	r := &run{calls: map[uint64]history.Call{}, returned: map[uint64]bool{}, clients: map[session][]string{}}
 	if log == nil {
 		return r
 	}
@@ -36,15 +41,15 @@ func newRun(log *history.Log) *run {
 		case history.Return:
 			r.returned[e.Op] = true
 		case history.Session:
-			r.belongs(e.Session, e.Client)
+			r.belongs(session{l.Cluster, e.Session}, e.Client)
 		case history.Sent:
-			r.belongs(e.Session, e.Client)
+			r.belongs(session{l.Cluster, e.Session}, e.Client)
 		}
 	}
 	return r
 }
 
-func (r *run) belongs(session uint64, client string) {
+func (r *run) belongs(session session, client string) {
 	if !slices.Contains(r.clients[session], client) {
 		r.clients[session] = append(r.clients[session], client)
 	}
@@ -59,16 +64,20 @@ func (r *run) line(seq uint64) *history.Line {
 }
 
 // session describes a session and its clients.
-func (r *run) session(id uint64) string {
-	if len(r.clients[id]) == 0 {
+func (r *run) session(cluster string, id uint64) string {
+	clients := r.clients[session{cluster, id}]
+	if len(clients) == 0 {
 		return fmt.Sprintf("session %d", id)
 	}
-	return fmt.Sprintf("session %d (%s)", id, strings.Join(r.clients[id], ", "))
+	return fmt.Sprintf("session %d (%s)", id, strings.Join(clients, ", "))
 }
 
 // describe prints an event or a change, with the names of operations and of the clients of sessions.
-func (r *run) describe(event fmt.Stringer) string {
+func (r *run) describe(cluster string, event fmt.Stringer) string {
 	says := event.String()
+	if cluster != "" {
+		says = "in " + cluster + ": " + says
+	}
 	switch e := event.(type) {
 	case history.Call:
 		if !r.returned[e.Op] {
@@ -85,7 +94,7 @@ func (r *run) describe(event fmt.Stringer) string {
 			}
 		}
 	case history.Change:
-		says = strings.Replace(says, fmt.Sprintf("session %d", e.Session), r.session(e.Session), 1)
+		says = strings.Replace(says, fmt.Sprintf("session %d", e.Session), r.session(cluster, e.Session), 1)
 	}
 	return owner.ReplaceAllString(says, "")
 }

@@ -111,7 +111,7 @@ func (r *run) candidates(f judge.Finding) (all []candidate, about []string) {
 		phase, is := l.Event.(history.Phase)
 		inSafety = inSafety || is && phase.Name == history.PhaseSafety
 		for _, part := range parts(l.Event) {
-			c := candidate{moment: r.moment(l.Seq, r.describe(part), f), place: len(all), worth: baseWeight(part, f)}
+			c := candidate{moment: r.moment(l.Seq, r.describe(l.Cluster, part), f), place: len(all), worth: baseWeight(part, f)}
 			_, process := part.(history.Process)
 			_, change := part.(history.Change) // an entry has many changes, and few matter
 			if c.worth < 0 && (!c.Found || change) || process && !inSafety {
@@ -174,7 +174,7 @@ func (r *run) shows(f judge.Finding) uint64 {
 // is shown only if the finding names it.
 func baseWeight(event fmt.Stringer, f judge.Finding) float64 {
 	switch e := event.(type) {
-	case history.Fault, history.Process:
+	case history.Fault, history.Process, history.Loss:
 		return 3
 	case history.Sent:
 		return 2

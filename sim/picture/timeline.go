@@ -63,8 +63,8 @@ type timeline struct {
 	// line is the event being drawn. open contains the bars without an end so far.
 	line history.Line
 	open map[string]*bar
-	// leader is the node whose leadership is being drawn.
-	leader string
+	// leaders has the node whose leadership is being drawn, for each cluster.
+	leaders map[string]string
 }
 
 // The titles of groups. The titles of locks and clients end with a name.
@@ -76,7 +76,7 @@ var lanesOf = map[string][]string{
 }
 
 func newTimeline(r *run, found []uint64) *timeline {
-	t := &timeline{run: r, found: found, open: map[string]*bar{}}
+	t := &timeline{run: r, found: found, open: map[string]*bar{}, leaders: map[string]string{}}
 	t.lane(faults, "phases")
 	for _, n := range r.Header().Nodes {
 		t.lane(nodes, n)
@@ -123,7 +123,7 @@ func (t *timeline) lane(title, label string) *lane {
 func (t *timeline) begin(key, title, label, kind, says string, event fmt.Stringer) *bar {
 	b := &bar{
 		Kind: kind, From: t.line.At, To: t.run.end, Begin: t.line.Seq, Label: says,
-		Says: t.describe(event), Found: slices.Contains(t.found, t.line.Seq),
+		Says: t.describe(t.line.Cluster, event), Found: slices.Contains(t.found, t.line.Seq),
 	}
 	l := t.lane(title, label)
 	l.Bars = append(l.Bars, b)
@@ -135,7 +135,7 @@ func (t *timeline) end(key string, event fmt.Stringer) {
 	if b := t.open[key]; b != nil {
 		b.To, b.End = t.line.At, t.line.Seq
 		if b.Begin != b.End {
-			b.Says += "\n" + t.describe(event)
+			b.Says += "\n" + t.describe(t.line.Cluster, event)
 		}
 		b.Found = b.Found || slices.Contains(t.found, b.End)
 		delete(t.open, key)
@@ -181,7 +181,7 @@ func (t *timeline) take(e history.Event) {
 	case history.Act:
 		t.mark(locks+e.Path, "writes", map[bool]string{true: "accepted", false: "rejected"}[e.Accepted], e)
 	case history.Session:
-		key := fmt.Sprint("seen ", e.Client, e.Session)
+		key := fmt.Sprint("seen ", e.Client, t.line.Cluster, e.Session)
 		t.end(key, e)
 		if e.State <= history.SessionJeopardy {
 			t.begin(key, clients+e.Client, "sessions", e.State.String(), fmt.Sprintf("session %d %v", e.Session, e.State), e)
@@ -206,9 +206,7 @@ func (t *timeline) process(e history.Process) {
 		return
 	case history.ProcessPaused:
 	case history.ProcessCrashed, history.ProcessHalted, history.ProcessStopped:
-		if t.leader == e.Name {
-			t.end("leader", e)
-		}
+		t.end("leader "+e.Name, e)
 	}
 	t.begin("process "+e.Name, title, label, "down", e.Fate.String(), e)
 }
@@ -219,17 +217,18 @@ func (t *timeline) change(c history.Change) {
 	closed, waits := fmt.Sprint("closed ", c.Path, c.Token), fmt.Sprint("wait ", c.Path, " ", c.Waiter)
 	switch c.Kind { //nolint:exhaustive // the rest changes nothing that lasts
 	case history.ChangeLeadershipBegan:
-		t.end("leader", c)
-		t.leader = c.Name
-		t.begin("leader", nodes, c.Name, "leads", fmt.Sprintf("leads, term %d", c.Term), c)
+		t.end("leader "+t.leaders[t.line.Cluster], c)
+		t.leaders[t.line.Cluster] = c.Name
+		t.begin("leader "+c.Name, nodes, c.Name, "leads", fmt.Sprintf("leads, term %d", c.Term), c)
 	case history.ChangeQueued:
-		t.begin(waits, title, "waiting", "waits", t.session(c.Session), c)
+		t.begin(waits, title, "waiting", "waits", t.session(t.line.Cluster, c.Session), c)
 	case history.ChangeWaitEnded:
 		t.end(waits, c)
 	case history.ChangeGranted, history.ChangeConverted, history.ChangeLeftBehind:
 		t.end(waits, c)
 		t.end(granted(cmp.Or(c.Previous, c.Token)), c)
-		t.begin(granted(c.Token), title, "granted by the log", "granted", fmt.Sprintf("%s #%d %v", t.session(c.Session), c.Token, c.Mode), c)
+		holder := t.session(t.line.Cluster, c.Session)
+		t.begin(granted(c.Token), title, "granted by the log", "granted", fmt.Sprintf("%s #%d %v", holder, c.Token, c.Mode), c)
 	case history.ChangeGrantEnded:
 		t.end(granted(c.Token), c)
 	case history.ChangeClosed:

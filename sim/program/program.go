@@ -63,7 +63,7 @@ func Run(d Deps) error {
 	inside.Follow(recording.Len)
 	// The log is always formatted, even if nobody reads it: otherwise logging would change the run.
 	logger := slog.New(slog.NewTextHandler(d.Log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	w, err := world.New(p, world.Deps{Record: inside.Recorder(recording), Clock: clock, Inside: inside, Logger: logger})
+	w, err := world.New(p, world.Deps{Record: recording, Clock: clock, Inside: inside, Logger: logger})
 	if err != nil {
 		return err
 	}

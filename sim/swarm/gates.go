@@ -34,10 +34,10 @@ func (r *Report) missingCoverage(cfg Config) []string {
 	r.checkFaults(cfg, say)
 	mixed := cfg.mixed() && !cfg.Limits.Calm
 	missing := slices.DeleteFunc(r.Unreached(), func(mark string) bool { return slices.Contains(cfg.OptionalMarks, mark) })
-	if len(missing) > 0 && (cfg.Coverage || mixed && len(r.Runs) >= enoughForMarks) {
+	if len(missing) > 0 && (cfg.Coverage || mixed && len(r.Runs)-r.federations >= enoughForMarks) {
 		say("%d marks were not reached in %d runs: %s", len(missing), len(r.Runs), strings.Join(missing, "; "))
 	}
-	if idle := r.idleRules(); len(idle) > 0 && (cfg.Coverage || mixed && len(r.Runs) >= enoughForMarks) {
+	if idle := r.idleRules(); len(idle) > 0 && (cfg.Coverage || mixed && len(r.Runs)-r.federations >= enoughForMarks) {
 		say("these rules never applied in %d runs: %s", len(r.Runs), strings.Join(idle, ", "))
 	}
 	if idle := r.idleOracles(cfg); len(idle) > 0 && (cfg.Coverage || mixed && len(r.Runs) >= enoughForAll) {
@@ -109,7 +109,7 @@ func (r *Report) idleRules() []string {
 // idleOracles returns the oracles that compared nothing although they were not switched off.
 func (r *Report) idleOracles(cfg Config) []string {
 	return slices.DeleteFunc(catalog.Oracles(), func(name string) bool {
-		return slices.Contains(cfg.Silent, name) ||
+		return slices.Contains(cfg.Silent, name) || name == catalog.OWNER && r.federations == 0 ||
 			slices.ContainsFunc(r.Oracles, func(o OracleTally) bool { return o.Oracle == name && o.Checks > 0 })
 	})
 }

@@ -33,11 +33,24 @@ func transportOf(seed uint64) plan.Transport {
 	return cmp.Or([transportCycle]plan.Transport{0: plan.Auto, 4: plan.TCP, 8: plan.QUIC}[seed%transportCycle], plan.Plain)
 }
 
+// federatedSeed is the seed of each cycle that draws a federation, unless the recipe narrows the draw.
+const federatedSeed = 9
+
+// narrows reports whether the recipe has other limits than a duration and a transport.
+func (r Recipe) narrows() bool {
+	plain := r.Limits
+	plain.Duration, plain.Transport = 0, 0
+	return r.Adjust != nil || !reflect.DeepEqual(plain, plan.Limits{})
+}
+
 // Draw draws the plan of a seed.
 func (r Recipe) Draw(seed uint64) plan.Plan {
 	limits := r.Limits
 	if limits.Transport == 0 && r.mixed() {
 		limits.Transport = transportOf(seed)
+	}
+	if seed%transportCycle == federatedSeed && !r.narrows() {
+		limits.Scene = plan.SceneFederation
 	}
 	limits.Can = cmp.Or(limits.Can, limits.Transport.Can())
 	p := plan.Draw(seed, limits)
@@ -49,9 +62,7 @@ func (r Recipe) Draw(seed uint64) plan.Plan {
 
 // Command returns the command that replays a seed of the recipe.
 func (r Recipe) Command(seed uint64) string {
-	plain := r.Limits
-	plain.Duration, plain.Transport = 0, 0
-	if len(r.Mutants)+len(r.Silent)+r.Steps > 0 || r.Adjust != nil || !reflect.DeepEqual(plain, plan.Limits{}) {
+	if len(r.Mutants)+len(r.Silent)+r.Steps > 0 || r.narrows() {
 		return fmt.Sprintf("bin/lockstep-sim run --seed %d%s", seed, r.flags())
 	}
 	command := fmt.Sprintf("make sim SEED=%d", seed)

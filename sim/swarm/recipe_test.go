@@ -89,3 +89,10 @@ func TestSpan(t *testing.T) {
 	assert.Equal(t, "1,234,567", number(1234567))
 	assert.Equal(t, "123", number(123))
 }
+
+func TestOneSeedOfEachCycleDrawsAFederation(t *testing.T) {
+	for seed := range uint64(2 * transportCycle) {
+		assert.Equal(t, seed == 9 || seed == 25, Recipe{}.Draw(seed).Settings.Federated(), "seed %d", seed)
+	}
+	assert.False(t, Recipe{Limits: plan.Limits{Kinds: []string{"crash"}}}.Draw(9).Settings.Federated())
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"lockstep/chaos/fault"
@@ -40,9 +41,11 @@ type Report struct {
 	Lacks    []string  `json:"lacks,omitempty"`
 	Failures []Failure `json:"failures,omitempty"`
 
-	kinds  map[string]*KindTally
-	marks  map[string]*MarkTally
-	checks map[string]*OracleTally
+	// federations counts the runs with several clusters.
+	federations int
+	kinds       map[string]*KindTally
+	marks       map[string]*MarkTally
+	checks      map[string]*OracleTally
 }
 
 // KindTally counts what happened with one kind of fault.
@@ -105,6 +108,9 @@ func (r *Report) add(i int, run Run, j *judge.Judged, cfg Config) {
 	if run.Twice {
 		r.Twice++
 	}
+	if j.Plan.Settings.Federated() {
+		r.federations++
+	}
 	r.Counts.Add(run.Counts)
 	r.Virtual += run.Virtual
 	r.Wall += run.Wall
@@ -140,6 +146,9 @@ func (r *Report) addKinds(j *judge.Judged, cfg Config) {
 	}
 	var fired []string
 	for _, t := range j.Result.World.Faults {
+		if j.Plan.Settings.Federated() && !strings.HasPrefix(t.Kind, "on=") && !j.Plan.Admits(fault.KindOf(fault.New(t.Kind))) {
+			continue // it would raise the share of its kind
+		}
 		k := tallyOf(r.kinds, t.Kind, KindTally{Kind: t.Kind})
 		k.Drawn++
 		k.Times += t.Fired
@@ -157,7 +166,7 @@ func (r Recipe) couldDraw(k fault.Kind, p plan.Plan) bool {
 	l := r.Limits
 	chosen := len(l.Kinds) == 0 || k.Among(l.Kinds)
 	able := p.Settings.Transport.Can().Has(k.Needs)
-	return r.mixed() && !l.Calm && chosen && able && p.Admits(k)
+	return (r.mixed() || p.Settings.Federated()) && !l.Calm && chosen && able && p.Admits(k)
 }
 
 // mixed reports whether plans are drawn from all scenes instead of a single one.

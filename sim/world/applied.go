@@ -16,7 +16,6 @@ import (
 	"lockstep/nodes/group/replica"
 	"lockstep/sim/gate"
 	"lockstep/sim/inside/serving"
-	"lockstep/sim/neutral"
 )
 
 // applied observes every entry that a node's process applies. The world records each entry once.
@@ -58,7 +57,8 @@ func (s *applied) Applied(e *engine.Engine, a *replica.Applied) {
 		return // recorded by another node, or by this one before a restart
 	}
 	w.entries = index
-	entry := neutral.Entry(a)
+	entry := w.entryOf(e, a)
+	w.keepBackup(s.node, e, entry)
 	w.deps.Record.Record(entry)
 	inside.Logged(e.Epoch(), entry)
 	if e.ClusterVersion() > w.clusterVersion {

@@ -62,7 +62,9 @@ func (w *World) StartClient(name string, resume bool) error {
 	c.done = false
 	c.orders, c.undelivered = make(chan fault.Order, maxOrders), nil
 	w.deps.Record.Record(history.Process{Name: name, Fate: history.ProcessStarted, Principal: c.principal})
-	w.deps.Inside.Serving(func(m *serving.Monitor) { m.ClientStarted(name, c.clocks.Clocks(gate.New())) })
+	for _, cluster := range w.clusters {
+		cluster.deps.Inside.Serving(func(m *serving.Monitor) { m.ClientStarted(name, c.clocks.Clocks(gate.New())) })
+	}
 	cfg := workload.Config{Plan: w.plan, Client: name, Incarnation: int(c.incarnation), Resume: resume}
 	go c.run(ctx, g, w.net.hosts[name].enter(), cfg, c.orders)
 	return nil
@@ -88,10 +90,10 @@ func (c *process) run(ctx context.Context, g *gate.Gate, host transport.Network,
 		HTTP:        func(ctx context.Context, node, _ string) (net.Conn, error) { return c.dial(ctx, g, node, httpPort) },
 		Clocks:      c.clocks.Clocks(g),
 		Rand:        random.New(w.plan.Seed, random.ForClients, c.number<<16+2*uint64(cfg.Incarnation)),
-		Record:      w.deps.Record,
+		Record:      w.record,
 		NextOp:      func() uint64 { return w.ops.Add(1) },
 		Board:       &w.board,
-		Act:         w.resources.Act(w.deps.Record.Record),
+		Act:         w.resources.Act(w.record.Record),
 		Orders:      orders,
 		Healed:      w.healed,
 		Idle:        func(open *client.Client) { c.idle(ctx, g, open) },

@@ -121,12 +121,12 @@ func (w *World) checkIdle(ctx context.Context, core nemesis.Core) error {
 			}
 		}
 	}
-	for i, n := range w.Nodes() {
+	for i, n := range w.allStates() {
 		if n.Member && slices.Contains(core.Nodes, n.Name) {
-			machines = append(machines, &w.nodes[i].machine)
+			machines = append(machines, &w.allNodes()[i].machine)
 		}
 	}
-	if err := w.awaitIdle(ctx, machines, connections, "while all clients are idle"); err != nil {
+	if err := w.awaitIdle(ctx, machines, connections*len(w.clusters), "while all clients are idle"); err != nil {
 		return err
 	}
 	close(w.closeClients)
@@ -137,12 +137,15 @@ func (w *World) checkIdle(ctx context.Context, core nemesis.Core) error {
 // awaitIdle takes samples of the machines' processes until each value has been idle, or LiveWithin has passed.
 func (w *World) awaitIdle(ctx context.Context, machines []*machine, connections int, when string) error {
 	unhealed := 0
-	for _, n := range w.Nodes() {
+	for _, n := range w.allStates() {
 		if n.Running && !slices.Contains(w.core.Nodes, n.Name) {
 			unhealed++
 		}
 	}
-	idleness := w.deps.Inside.Idleness(len(w.nodes)+len(w.intruders), unhealed, connections)
+	idleness := w.deps.Inside.Idleness(len(w.allNodes())+len(w.intruders), unhealed, connections)
+	if w.plan.UsesDefaultSessions() {
+		idleness.AllowSessions()
+	}
 	began := w.Now()
 	for idle := false; !idle && w.Now() < began+w.plan.Settings.LiveWithin; {
 		if err := w.standstill(ctx, censusInterval+(w.Now()-began)/3); err != nil {

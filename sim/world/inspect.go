@@ -45,10 +45,10 @@ func (w *World) inspect(ctx context.Context) {
 				h.monitor.Inspect()
 			}
 		}
-		for _, n := range w.nodes {
+		for _, n := range w.allNodes() {
 			h := w.net.hosts[n.name]
 			if n.process != nil && !h.paused && !n.preempted && w.Now() >= max(n.lateTimersUntil, h.disturbed+inspectInterval) {
-				w.deps.Inside.Ran(n.name, inspectInterval, w.plan.Settings.WriteDeadline, n.hardships(0))
+				n.world.deps.Inside.Ran(n.name, inspectInterval, w.plan.Settings.WriteDeadline, n.hardships(0))
 			}
 		}
 		w.mu.Unlock()

@@ -18,7 +18,6 @@ import (
 	"lockstep/sim/disk"
 	"lockstep/sim/gate"
 	"lockstep/sim/inside/serving"
-	"lockstep/sim/neutral"
 )
 
 // promised is what the operator assumes about the time after the backup. The hold lies between those of the workload.
@@ -39,22 +38,15 @@ func (w *World) Restore(r fault.Restoration) error {
 			n.end(disk.CrashKeeps)
 		}
 	}
-	state, err := w.newestState(&r)
+	first, err := w.beginEpoch(one, &r)
 	if err != nil {
 		return err
 	}
-	first, begun, err := w.newEpochDisk(one, state, w.addresses(r.Members))
-	if err != nil {
-		return err
-	}
-	w.deps.Record.Record(history.Epoch{
-		Number: begun.Epoch, Node: one.name, Cluster: begun.ClusterID, Index: state.Index, Term: state.Term, FirstToken: begun.FirstToken,
-		Lengthening: promised.Lengthening, Hold: promised.Hold,
-	})
-	w.deps.Inside.Renewed()
+	w.table = history.RouteTable{}
+	w.lastEpoch = w.Now()
 	w.configuration, w.newest = make(map[string]bool, len(r.Members)), 0
 	for _, name := range r.Members {
-		w.configuration[name] = name == r.Node // the others get their votes when they have the data
+		w.configuration[name] = name == r.Node || r.Empty // the others get their votes when they have the data
 	}
 	for _, n := range w.nodes {
 		n.own, n.members = nil, nil
@@ -72,6 +64,32 @@ func (w *World) Restore(r fault.Restoration) error {
 		}
 	}
 	return nil
+}
+
+// beginEpoch returns the disk contents with which a node begins the restored cluster. The caller holds world.mu.
+func (w *World) beginEpoch(one *node, r *fault.Restoration) (first disk.Contents, err error) {
+	stateOf := w.newestState
+	switch {
+	case r.Empty:
+		w.loseLog(history.Loss{})
+		return first, nil
+	case r.Age > 0:
+		stateOf = w.earlierState
+	}
+	state, err := stateOf(r)
+	if err != nil {
+		return first, err
+	}
+	first, begun, err := w.newEpochDisk(one, state, w.addresses(r.Members))
+	if err != nil {
+		return first, err
+	}
+	w.deps.Record.Record(history.Epoch{
+		Number: begun.Epoch, Node: one.name, Cluster: begun.ClusterID, Index: state.Index, Term: state.Term, FirstToken: begun.FirstToken,
+		Lengthening: promised.Lengthening, Hold: promised.Hold,
+	})
+	w.deps.Inside.Renewed()
+	return first, nil
 }
 
 // offline calls do with the stores of a disk that has these contents. It returns the contents afterwards.
@@ -157,7 +175,7 @@ func (r rest) Applied(e *engine.Engine, a *replica.Applied) {
 	r.world.deps.Inside.Serving(func(m *serving.Monitor) { m.Applied("", e, a, nil) })
 	if a.Entry.Index > r.world.entries {
 		r.world.entries = a.Entry.Index
-		r.world.deps.Record.Record(neutral.Entry(a))
+		r.world.deps.Record.Record(r.world.entryOf(e, a))
 	}
 }
 
@@ -186,7 +204,7 @@ func (w *World) restoreAgain(n *node, s fault.Intruder) (disk.Contents, error) {
 // caller holds world.mu.
 func (w *World) newEpochDisk(n *node, s epoch.State, members map[string]string) (first disk.Contents, begun epoch.Begun, err error) {
 	cfg := epoch.Config{
-		Cluster: clusterName, Node: n.id, Members: members, Now: n.wall(), Promised: promised,
+		Cluster: w.name, Node: n.id, Members: members, Now: n.wall(), Promised: promised,
 		Rand: random.New(w.plan.Seed, random.ForDisks, offlineDisks+uint64(w.Now())+s.Index),
 	}
 	if _, err := epoch.Next(s, cfg.Now, 0); errors.Is(err, epoch.ErrClock) {

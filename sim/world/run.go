@@ -1,6 +1,7 @@
 package world
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -21,7 +22,7 @@ const (
 // Latest is the latest time at which Run can return: every wait in it is bounded.
 func (w *World) Latest() time.Duration {
 	s := w.plan.Settings
-	return time.Duration(1+s.Nonvoters)*beginWithin + s.Duration + 5*s.LiveWithin + spare
+	return time.Duration(s.Clusters*(1+s.Nonvoters))*beginWithin + s.Duration + 5*s.LiveWithin + spare
 }
 
 // Run plays the whole plan: a start without faults, the safety phase, the healing of a core, and
@@ -36,15 +37,42 @@ func (w *World) Run(ctx context.Context) (nemesis.Outcome, error) {
 	return o, err
 }
 
-// begin starts the cluster and its clients.
+// begin starts the clusters and the clients.
 func (w *World) begin(ctx context.Context) error {
-	for _, n := range w.plan.Settings.Nodes() {
+	for _, cluster := range w.clusters {
+		if err := cluster.startNodes(); err != nil {
+			return err
+		}
+	}
+	for _, cluster := range w.clusters {
+		if err := cluster.form(ctx); err != nil {
+			return err
+		}
+	}
+	if err := w.federate(ctx); err != nil {
+		return err
+	}
+	for _, c := range w.plan.Clients() {
+		if err := w.StartClient(c, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *World) startNodes() error {
+	for _, n := range w.plan.Settings.NodesOf(w.index) {
 		if n.Role != plan.Spare {
 			if err := w.Start(n.Name); err != nil {
 				return err
 			}
 		}
 	}
+	return nil
+}
+
+// form waits for the first leader, and adds the non-voters.
+func (w *World) form(ctx context.Context) error {
 	for w.Leader() == "" {
 		if w.Now() > beginWithin {
 			return nemesis.ErrNoInitialLeader
@@ -53,16 +81,11 @@ func (w *World) begin(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, n := range w.plan.Settings.Nodes() {
+	for _, n := range w.plan.Settings.NodesOf(w.index) {
 		if n.Role == plan.Nonvoter {
 			if err := w.addNode(ctx, n.Name); err != nil {
 				return err
 			}
-		}
-	}
-	for _, c := range w.plan.Clients() {
-		if err := w.StartClient(c, false); err != nil {
-			return err
 		}
 	}
 	return nil
@@ -84,7 +107,9 @@ func (w *World) addNode(ctx context.Context, name string) error {
 func (w *World) settle(ctx context.Context, o *nemesis.Outcome) error {
 	w.core = o.Core
 	close(w.healed)
-	defer w.recordProgress()
+	for _, cluster := range w.clusters {
+		defer cluster.recordProgress()
+	}
 	if err := w.awaitQuiet(ctx, o); err != nil || !o.Quiet() {
 		return err
 	}
@@ -100,11 +125,11 @@ func (w *World) awaitQuiet(ctx context.Context, o *nemesis.Outcome) error {
 	for deadline := w.Now() + w.plan.Settings.LiveWithin; ; {
 		unfinished, running := o.Core.Unfinished(w.Clients())
 		o.Unfinished = unfinished
-		o.Behind = o.Core.Behind(w.Nodes(), w.lastEntry(), w.Leader(), w.apart)
-		if len(o.Behind) == 0 {
-			o.Behind = w.unfinishedChanges(o.Core.Nodes)
+		o.Behind, o.Left = nil, history.Left{}
+		for _, cluster := range w.clusters {
+			o.Behind = append(o.Behind, cluster.behind(o.Core)...)
+			o.Left = cmp.Or(o.Left, cluster.leftovers(running))
 		}
-		o.Left = w.leftovers(running)
 		if o.Quiet() || w.Now() >= deadline {
 			return nil
 		}
@@ -112,6 +137,14 @@ func (w *World) awaitQuiet(ctx context.Context, o *nemesis.Outcome) error {
 			return err
 		}
 	}
+}
+
+// behind returns the cluster's nodes in the core that have work left.
+func (w *World) behind(core nemesis.Core) []string {
+	if names := core.Behind(w.Nodes(), w.lastEntry(), w.Leader(), w.apart); len(names) > 0 {
+		return names
+	}
+	return w.unfinishedChanges(core.Nodes)
 }
 
 // leftovers returns what remains in the leader's state after all clients have stopped. It returns

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// clusterName and firstEpoch are the same for every simulated cluster.
+	// clusterName is the name of the only cluster, or of the federation.
 	clusterName = "sim"
 	firstEpoch  = 1
 	// port is the port on which every node listens.
@@ -72,7 +72,11 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	s := w.plan.Settings
 	cfg := nodes.DefaultConfig()
 	cfg.Node = name
-	cfg.Cluster = clusterName
+	cfg.Cluster = w.name
+	if s.Federated() {
+		cfg.Federation = clusterName
+		cfg.FirstToken = 0 // from the time of day, which a wiped cluster needs
+	}
 	cfg.Epoch = firstEpoch
 	cfg.Version = "sim"
 	cfg.Listen, cfg.Address = w.address(name), w.address(name)
@@ -111,12 +115,12 @@ func (w *World) addresses(nodes []string) map[string]string {
 func (w *World) clientConfig() client.Config {
 	s := w.plan.Settings
 	var endpoints []string
-	for _, n := range s.Nodes() {
+	for _, n := range s.NodesOf(w.index) {
 		if n.Role != plan.Spare {
 			endpoints = append(endpoints, w.address(n.Name))
 		}
 	}
-	return workload.ClientConfig(s, clusterName, "sim", endpoints)
+	return workload.ClientConfig(s, w.name, "sim", endpoints)
 }
 
 // quality combines the link quality of the settings with a further degradation.

@@ -58,7 +58,11 @@ func (m *faultyNetwork) conn(c transport.Conn, dialed string) transport.Conn {
 	end := inside.StreamEnd{Host: m.host, Peer: m.net.names[peer], PeerIdentity: c.Peer(), Process: m.process, Conn: m.world.serials.Add(1)}
 	end.Dialed = dialed
 	end.Closed = c.Context().Done()
-	return &faultyConn{c, m.net, m.net.worse[direction{end.Host, end.Peer}], m.world, end}
+	w := m.world
+	if _, err := w.node(end.Host); err != nil { // the cluster of the node judges both ends
+		w = m.net.hosts[end.Peer].world
+	}
+	return &faultyConn{c, m.net, m.net.worse[direction{end.Host, end.Peer}], w, end}
 }
 
 type faultyListener struct {

@@ -41,6 +41,14 @@ func (w *World) Nodes() []fault.NodeState {
 	return states
 }
 
+// allStates returns the states of allNodes.
+func (c *common) allStates() (all []fault.NodeState) {
+	for _, w := range c.clusters {
+		all = append(all, w.Nodes()...)
+	}
+	return all
+}
+
 // Clients implements fault.View.
 func (w *World) Clients() []fault.ClientState {
 	w.mu.Lock()

@@ -2,6 +2,7 @@ package world
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -38,12 +39,15 @@ type Deps struct {
 	Logger *slog.Logger
 }
 
-// World holds the machines of one run. Its exported methods implement fault.Target, and may be
-// called from any goroutine.
-type World struct {
+// common is what all clusters of a run have in common.
+type common struct {
 	plan plan.Plan
-	deps Deps
 	net  network
+	// clusters has the World of each cluster. Most runs have one.
+	clusters []*World
+	// record records the events of no particular cluster. transports checks the transports of all processes.
+	record     history.Recorder
+	transports *inside.Checker
 	// resources are the resources that the locks protect. They are outside the cluster.
 	resources *workload.Guarded
 	board     workload.Memory
@@ -66,17 +70,37 @@ type World struct {
 	// held, but not the other way round. With or without mu, the world never waits for a lock that
 	// a paused process may hold. It reads a process's state without locks (nodes.Node.RaftStatus), gets
 	// it from the applied entries, or asks on a goroutine that may never return (World.ask).
-	mu    sync.Mutex
+	mu      sync.Mutex
+	clients []*process
+	// operator changes the members and the access control list.
+	operator *operator
+	// movers are the machines of movers, in a federation.
+	movers []*machine
+	// cuts are the one-way links that are cut.
+	cuts map[direction]bool
+	// lastEpoch is when a cluster of a federation has last taken its tokens from the time of day.
+	lastEpoch time.Duration
+}
+
+// World holds the nodes of one cluster, and the machines around them. Its exported methods implement fault.Target, and may be
+// called from any goroutine.
+type World struct {
+	*common
+	// index and name are those of the cluster. deps.Inside is replaced when it loses its data, while no node runs.
+	index int
+	name  string
+	deps  Deps
+
+	// mu guards the fields below.
 	nodes []*node
 	// intruders are nodes outside the cluster.
 	intruders []*node
-	clients   []*process
-	// operator changes the members and the access control list.
-	operator *operator
 	// configuration is the latest one that any running node knew.
 	configuration map[string]bool // node -> voter
-	// cuts are the one-way links that are cut.
-	cuts map[direction]bool
+	// table is the last recorded table of routes. backups has earlier states, and losses counts the lost logs. Only federations have them.
+	table   history.RouteTable
+	backups []backup
+	losses  int
 	// backup is the disk with the state from which the last epoch began, and saved when that state was saved.
 	backup disk.Contents
 	saved  time.Time
@@ -93,60 +117,100 @@ type World struct {
 
 var _ fault.Target = (*World)(nil)
 
-// New creates the machines of a plan. It starts no process.
+// New creates the machines of a plan, and returns the World of its first cluster. It starts no process.
 func New(p plan.Plan, deps Deps) (*World, error) {
 	lowerConstants(&p.Settings.Bounds)
-	w := &World{
-		plan: p, deps: deps,
-		resources: workload.NewGuarded(), healed: make(chan struct{}),
+	c := &common{
+		plan: p, record: deps.Inside.Recorder(deps.Record), transports: deps.Inside,
+		resources: workload.NewGuarded(), healed: make(chan struct{}), cuts: make(map[direction]bool),
 		closeClients: make(chan struct{}), endClients: make(chan struct{}),
-		delays:        delays{chance: random.New(p.Seed, random.ForDelays, 0), share: p.Settings.DelayShare, limit: p.Settings.DelayMost},
-		configuration: make(map[string]bool), cuts: make(map[direction]bool),
+		delays: delays{chance: random.New(p.Seed, random.ForDelays, 0), share: p.Settings.DelayShare, limit: p.Settings.DelayMost},
 	}
-	tunable.Tracker = w.orphans.add
-	w.nemesis = nemesis.New(p, w, deps.Record)
-	probe.Listen(probe.ConfirmAsked, func() { w.nemesis.Happened(fault.EventQuorumCheck, "") })
-	err := w.net.build(p)
-	if err != nil {
+	if p.Settings.Federated() {
+		c.record = newDispatcher(c, deps.Record)
+	}
+	tunable.Tracker = c.orphans.add
+	deps.Inside.SetClock(deps.Clock.Now)
+	if err := c.net.build(p); err != nil {
 		return nil, err
 	}
-	var names []string
-	for i, n := range p.Settings.Nodes() {
-		made, err := w.newNode(n.Name, uint64(i))
-		if err != nil {
+	var targets []fault.Target
+	for i := range p.Settings.Clusters {
+		if err := c.addCluster(deps); err != nil {
 			return nil, err
+		}
+		targets = append(targets, c.clusters[i])
+	}
+	c.nemesis = nemesis.New(p, targets[0], c.record, targets[1:]...)
+	probe.Listen(probe.ConfirmAsked, func() { c.nemesis.Happened(fault.EventQuorumCheck, "") })
+	return c.clusters[0], c.clusters[0].addOthers()
+}
+
+// addCluster creates the nodes of the next cluster.
+func (c *common) addCluster(deps Deps) error {
+	w := &World{common: c, index: len(c.clusters), name: clusterName, deps: deps, configuration: make(map[string]bool)}
+	w.deps.Record = c.record
+	if c.plan.Settings.Federated() {
+		w.name = plan.ClusterName(w.index)
+		w.deps.Record = history.RecorderIn{Cluster: w.name, Next: c.record}
+		w.deps.Inside = deps.Inside.Another()
+	}
+	c.clusters = append(c.clusters, w)
+	var names []string
+	for _, n := range c.plan.Settings.NodesOf(w.index) {
+		made, err := w.newNode(n.Name, uint64(len(c.allNodes())))
+		if err != nil {
+			return err
 		}
 		w.nodes = append(w.nodes, made)
 		names = append(names, n.Name)
 		if n.Role == plan.Voter {
 			w.configuration[n.Name] = true
-			made.members = p.Cluster().Voters
+			made.members = c.plan.ClusterAt(w.index).Voters
 		}
 	}
-	deps.Inside.SetNodes(names)
-	deps.Inside.SetClock(w.Now)
-	for i, name := range p.Intruders() {
-		made, err := w.newNode(name, uint64(len(w.nodes)+i))
+	w.deps.Inside.SetNodes(names)
+	return nil
+}
+
+// addOthers creates the machines outside the clusters. Each client process knows the addresses of one cluster.
+func (w *World) addOthers() (err error) {
+	for i, name := range w.plan.Intruders() {
+		made, err := w.newNode(name, uint64(len(w.allNodes())+i))
 		if err != nil {
-			return nil, err
+			return err
 		}
 		made.intruder = true
 		w.intruders = append(w.intruders, made)
 	}
-	for i, name := range p.Clients() {
-		made, err := w.newClient(name, fault.PrincipalOf(name, p.Settings.Principals), uint64(i))
+	for i, name := range w.plan.Clients() {
+		made, err := w.clusters[i%len(w.clusters)].newClient(name, fault.PrincipalOf(name, w.plan.Settings.Principals), uint64(i))
 		if err != nil {
-			return nil, err
+			return err
 		}
 		w.clients = append(w.clients, made)
 	}
 	w.operator, err = w.newOperator()
-	return w, err
+	return errors.Join(err, w.addMovers())
+}
+
+// allNodes returns the nodes of all clusters.
+func (c *common) allNodes() (all []*node) {
+	for _, w := range c.clusters {
+		all = append(all, w.nodes...)
+	}
+	return all
 }
 
 // Capabilities implements fault.Target. A simulated world supports every fault, except that some
-// depend on its transport.
-func (w *World) Capabilities() fault.Capabilities { return w.plan.Settings.Transport.Can() }
+// depend on its transport, and a federation has neither intruders nor rights.
+func (w *World) Capabilities() fault.Capabilities {
+	can := w.plan.Settings.Transport.Can()
+	if w.plan.Settings.Federated() {
+		return can &^ (fault.CanIntrude | fault.CanGovern)
+	}
+	return can &^ fault.CanFederate
+}
 
 // Now implements fault.Time.
 func (w *World) Now() time.Duration { return w.deps.Clock.Now() }
@@ -187,7 +251,7 @@ func (w *World) client(name string) (*process, error) {
 // hosts returns the names of all machines.
 func (w *World) hosts() []string {
 	var names []string
-	for _, n := range slices.Concat(w.nodes, w.intruders) {
+	for _, n := range slices.Concat(w.allNodes(), w.intruders) {
 		names = append(names, n.name)
 	}
 	for _, c := range w.clients {

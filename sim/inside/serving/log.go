@@ -143,7 +143,9 @@ func (l *log) addState(e *engine.Engine, id engine.SessionID) {
 
 // addEvent adds an event. inAnswer says that the answer to its command reports it.
 func (l *log) addEvent(e *engine.Engine, ev *engine.Event, inAnswer bool) {
-	l.changes = append(l.changes, change{ev.Position, ev.Path})
+	if len(ev.Path) <= len("/") || e.Routes().Serves(ev.Path) { // watches leave out the paths of other clusters
+		l.changes = append(l.changes, change{ev.Position, ev.Path})
+	}
 	if ev.Session == 0 {
 		return
 	}

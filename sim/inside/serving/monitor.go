@@ -48,6 +48,13 @@ func New(require Require) *Monitor {
 	}
 }
 
+// InheritFaults takes over which faults affect the machines.
+func (m *Monitor) InheritFaults(from *Monitor) {
+	for name, all := range from.impaired {
+		m.impaired[name] = slices.Clone(all)
+	}
+}
+
 // Recorded observes an event of the history.
 func (m *Monitor) Recorded(event history.Event) {
 	switch e := event.(type) {
@@ -60,7 +67,7 @@ func (m *Monitor) Recorded(event history.Event) {
 			m.impaired[e.Name] = append(m.impaired[e.Name], e.What)
 		}
 	case history.Valid:
-		if t := m.tenants[incarnation{e.Session, e.Incarnation}]; t != nil && e.Held {
+		if t := m.tenants[incarnation{e.Session, e.Incarnation}]; t != nil && e.Held && t.name == e.Client {
 			t.reliesOn(e)
 		}
 	case history.Call:

@@ -42,6 +42,7 @@ const (
 	ONE      = "ONE"
 	AUDIT    = "AUDIT"
 	STEADY   = "STEADY"
+	OWNER    = "OWNER"
 )
 
 // Canary is the mutant that acts in one run of a hundred: a swarm that reports it shows
@@ -53,7 +54,7 @@ var ErrUnknown = errors.New("unknown mutant")
 
 // Oracles returns the names of all oracles.
 func Oracles() []string {
-	return []string{PORC, WIT, HASH, RULES, VALIDITY, HELD, FENCE, TIME, LIVE, WATCH, RIGHTS, ONE, AUDIT, STEADY}
+	return []string{PORC, WIT, HASH, RULES, VALIDITY, HELD, FENCE, TIME, LIVE, WATCH, RIGHTS, ONE, AUDIT, STEADY, OWNER}
 }
 
 // Mutant is a fault that can be switched on in a test build.

@@ -1,0 +1,50 @@
+package workload
+
+import (
+	"context"
+	"slices"
+
+	"lockstep/client"
+)
+
+// sessionID identifies a session, also in a federation.
+type sessionID struct {
+	cluster string
+	id      client.SessionID
+}
+
+func idOf(s *client.Session) sessionID { return sessionID{s.Credential().Cluster, s.ID()} }
+
+// sessionFor is like session. In a federation it first asks for the owner of a path, and ends a session in any other cluster.
+// Sometimes it does not ask, so that requests reach the wrong one.
+func (s *slot) sessionFor(ctx context.Context, worker, path string) *client.Session {
+	if s.p.cfg.Plan.Settings.Federated() && s.p.draw(4) > 0 {
+		owner, err := s.p.client.For(ctx, path)
+		if err != nil || !s.take(ctx) {
+			return nil
+		}
+		s.at = owner
+		if live := s.live(); live != nil && live.Credential().Cluster != owner.Cluster() {
+			s.vacate(ctx, worker)
+		}
+		s.free()
+	}
+	return s.session(ctx, worker)
+}
+
+// throughClient acquires with client.Client.Acquire.
+func (w *worker) throughClient(ctx context.Context, v lockRequest) bool {
+	bounded, cancel := w.within(ctx, v.Timeout)
+	defer cancel()
+	call := v.call(w.name, lockerOwner+w.deps.NextOp())
+	op := w.call(call)
+	g, err := w.client.Acquire(bounded, v.Path, slices.Concat(v.options, v.acquireOptions())...)
+	if err != nil {
+		w.failed(op, call.Operation, err)
+		return false
+	}
+	w.last = w.granted(op, v, g)
+	w.hold(ctx, v, w.last)
+	w.release(ctx, w.last, 0 /* timeout */)
+	return true
+}

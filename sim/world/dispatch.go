@@ -1,0 +1,80 @@
+package world
+
+import (
+	"cmp"
+	"sync"
+
+	"lockstep/linearizability/history"
+	"lockstep/sim/inside/serving"
+)
+
+// dispatcher records the events of a federation, and passes each to the monitors of its cluster. Callers of the client do not know
+// which cluster serves them, so it finds that out for their events.
+type dispatcher struct {
+	run  *common
+	next history.Recorder
+
+	mu sync.Mutex
+	// calls holds those that have not returned.
+	calls map[uint64]history.Call
+	// grants has the cluster of each grant, and secrets the one that was last asked about each lease.
+	grants  map[grantName]string
+	secrets map[string]string
+}
+
+type grantName struct {
+	path  string
+	token uint64
+}
+
+func newDispatcher(run *common, next history.Recorder) *dispatcher {
+	return &dispatcher{run: run, next: next, calls: map[uint64]history.Call{}, grants: map[grantName]string{}, secrets: map[string]string{}}
+}
+
+// Record implements history.Recorder.
+func (d *dispatcher) Record(event history.Event) {
+	cluster, e := history.Unwrap(event)
+	cluster = d.clusterOf(e, cluster)
+	d.next.Record(history.In{Cluster: cluster, Event: e})
+	for _, w := range d.run.clusters {
+		if w.name == cluster || e.Kind() == history.KindImpairment {
+			w.deps.Inside.Serving(func(m *serving.Monitor) { m.Recorded(e) })
+		}
+	}
+}
+
+// clusterOf returns the cluster of an event, or "". source is the cluster whose recorder has got it.
+func (d *dispatcher) clusterOf(event history.Event, source string) string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch e := event.(type) {
+	case history.Process, history.Impairment, history.Clock:
+		return ""
+	case history.Entry:
+		for _, c := range e.Changes {
+			if c.Kind == history.ChangeGranted || c.Kind == history.ChangeConverted {
+				d.grants[grantName{c.Path, c.Token}] = source
+			}
+		}
+	case history.Request:
+		source = d.run.net.hosts[e.Node].world.name
+		if e.Command.Kind == history.CommandAcquireLease {
+			d.secrets[e.Command.SecretHash] = source
+		}
+	case history.Call:
+		d.calls[e.Op] = e
+		return e.Cluster
+	case history.Return:
+		c := d.calls[e.Op]
+		delete(d.calls, e.Op)
+		if c.Operation == history.OpAcquire { // if it has failed, any cluster can judge how long it took
+			source = d.run.clusters[0].name
+		}
+		return cmp.Or(c.Cluster, d.grants[grantName{c.Path, e.Token}], d.secrets[c.SecretHash], source)
+	case history.Valid:
+		return d.grants[grantName{e.Path, e.Token}]
+	case history.Act:
+		return d.grants[grantName{e.Path, e.Token}]
+	}
+	return source
+}

@@ -1,0 +1,88 @@
+package world
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"lockstep/chaos/fault"
+	"lockstep/engine"
+	"lockstep/linearizability/history"
+	"lockstep/nodes/group/epoch"
+	"lockstep/nodes/group/replica"
+	"lockstep/sim/neutral"
+)
+
+const (
+	// backupEvery is the number of entries between two backups of a federation's cluster. Each change of its table makes one, too.
+	backupEvery = 16
+	// epochsApart lets a second pass on all clocks between two epochs, as guarantees 20 and 23 demand.
+	epochsApart = 3 * time.Second
+)
+
+// backup is an earlier state of a cluster.
+type backup struct {
+	history.Loss
+	view        *engine.View
+	epoch, term uint64
+	// at is the true time, and saved the time of day of its node.
+	at    time.Duration
+	saved time.Time
+}
+
+// entryOf converts an entry that no node has applied before. The caller holds world.mu.
+func (w *World) entryOf(e *engine.Engine, a *replica.Applied) history.Entry {
+	entry := neutral.Entry(a)
+	first := w.table == history.RouteTable{}
+	changed := slices.ContainsFunc(entry.Changes, func(c history.Change) bool { return c.Kind == history.ChangeRoutesSet })
+	if e.Routes() == nil || !first && !changed {
+		return entry
+	}
+	if first && changed { // the cluster is new
+		w.lastEpoch = w.Now()
+	}
+	w.table = neutral.To[history.RouteTable](e.Routes())
+	entry.Table = w.table
+	return entry
+}
+
+// keepBackup keeps the state after an entry, if a backup is due. The caller holds world.mu.
+func (w *World) keepBackup(n *node, e *engine.Engine, entry history.Entry) {
+	due := entry.Table.Confirmed || w.table.Confirmed && entry.Index%backupEvery == 0
+	if due && len(e.Routes().Clusters) == len(w.clusters) {
+		w.backups = append(w.backups, backup{history.Loss{Log: w.losses, Index: entry.Index}, e.View(), e.Epoch(), entry.Term, w.Now(), n.wall()})
+	}
+}
+
+// MayRestore implements fault.Federation. Some cluster must keep its routes, or the federation would have to be formed again.
+func (w *World) MayRestore(r fault.Restoration) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	knowsRoutes := func(cluster *World) bool { return cluster.table.Routes != "" && (cluster != w) == r.Empty }
+	return w.Now() >= w.lastEpoch+epochsApart && (r.Age > 0 || slices.ContainsFunc(w.clusters, knowsRoutes))
+}
+
+// earlierState returns the state of the last backup that is old enough, or of the first. The caller holds world.mu.
+func (w *World) earlierState(r *fault.Restoration) (epoch.State, error) {
+	chosen := w.backups[0]
+	for _, b := range w.backups {
+		if b.at <= w.Now()-r.Age {
+			chosen = b
+		}
+	}
+	w.loseLog(chosen.Loss)
+	var file bytes.Buffer
+	if err := chosen.view.WriteSnapshot(&file); err != nil {
+		return epoch.State{}, err
+	}
+	e, err := engine.Restore(&file, engine.Config{Epoch: chosen.epoch, Limits: limits(w.plan.Settings)})
+	return epoch.State{Engine: e, Index: chosen.Index, Term: chosen.term, Saved: chosen.saved}, err
+}
+
+// loseLog lets the cluster begin another log. The caller holds world.mu.
+func (w *World) loseLog(loss history.Loss) {
+	w.deps.Record.Record(loss)
+	w.deps.Inside = w.deps.Inside.Another()
+	w.entries = loss.Index
+	w.losses++
+}

@@ -1,0 +1,230 @@
+package world
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"lockstep/chaos/fault"
+	"lockstep/chaos/observe"
+	"lockstep/chaos/random"
+	"lockstep/chaos/workload"
+	"lockstep/client"
+	"lockstep/client/federation"
+	"lockstep/engine/routes"
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/model"
+	"lockstep/sim/gate"
+	"lockstep/transport/simnet"
+)
+
+// maxMovers bounds the movers that run at the same time.
+const maxMovers = 8
+
+var (
+	errNoMachine    = errors.New("world: all machines for movers are in use")
+	errMoverCrashed = errors.New("world: the mover has crashed")
+)
+
+// mover is a process with the production code of `lockstep routes`. Only its own fault affects its machine.
+type mover struct {
+	fault.Mover
+	machine *machine
+	gate    *gate.Gate
+	cancel  context.CancelCauseFunc
+	// phase is the last one that it has reported. Guarded by world.mu, like Step.
+	phase federation.Phase
+}
+
+func (w *World) addMovers() error {
+	for i := 0; i < maxMovers && w.plan.Settings.Federated(); i++ {
+		m := w.newMachine(fmt.Sprint("m", i+1))
+		w.movers = append(w.movers, &m)
+		if err := w.join(m.name, simnet.AsClient(workload.Operator), m.clocks); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// federate forms the federation, if the plan has one.
+func (w *World) federate(ctx context.Context) error {
+	if !w.plan.Settings.Federated() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, beginWithin)
+	defer cancel()
+	for {
+		err := w.runMover(ctx, new(mover), w.addClusters)
+		if err == nil || w.Wait(ctx, w.Now()+time.Second) != nil {
+			return err
+		}
+	}
+}
+
+func (w *World) addClusters(ctx context.Context, o *federation.Operator) error {
+	if err := o.Init(ctx, clusterName); err != nil {
+		return err
+	}
+	for _, other := range w.clusters[1:] {
+		if _, err := o.Add(ctx, other.clientConfig().Endpoints, federation.SyncOptions{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// RunMover implements fault.Federation.
+func (w *World) RunMover(ctx context.Context, order fault.Mover) error {
+	m := &mover{Mover: order}
+	if m.Path != "" {
+		return w.runMover(ctx, m, func(ctx context.Context, o *federation.Operator) error { return m.move(ctx, o, w.name) })
+	}
+	var opts federation.SyncOptions
+	home := w
+	w.mu.Lock()
+	for _, cluster := range w.clusters {
+		opts.Clusters = append(opts.Clusters, cluster.name)
+		if home.table.Routes == "" { // a wiped cluster does not know the others
+			home = cluster
+		}
+	}
+	w.mu.Unlock()
+	return home.runMover(ctx, m, func(ctx context.Context, o *federation.Operator) error { return o.Sync(ctx, opts) })
+}
+
+// runMover runs a process that finds the federation through this cluster.
+func (w *World) runMover(ctx context.Context, m *mover, work func(context.Context, *federation.Operator) error) error {
+	ctx, m.cancel = context.WithCancelCause(ctx)
+	defer m.cancel(nil)
+	deps, err := w.startMover(m)
+	if err != nil {
+		return err
+	}
+	cfg := w.clientConfig()
+	cfg.OneCluster = true
+	ended := make(chan error, 1)
+	go func() { ended <- withOperator(ctx, cfg, deps, work) }()
+	select {
+	case err = <-ended:
+	case <-ctx.Done():
+		err = context.Cause(ctx)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	m.end(history.ProcessStopped, err)
+	return err
+}
+
+func withOperator(ctx context.Context, cfg client.Config, deps client.Deps, work func(context.Context, *federation.Operator) error) error {
+	c, err := client.New(ctx, cfg, deps)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	o := federation.New(c)
+	defer o.Close()
+	return work(ctx, o)
+}
+
+// startMover gives a mover a machine.
+func (w *World) startMover(m *mover) (client.Deps, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	i := slices.IndexFunc(w.movers, func(one *machine) bool { return one.gate == nil })
+	if i < 0 {
+		return client.Deps{}, errNoMachine
+	}
+	at, g := w.movers[i], gate.New()
+	m.machine, m.gate = at, g
+	at.gate = g
+	at.incarnation++
+	w.recordProcess(at.name, history.ProcessStarted, "")
+	return client.Deps{
+		Network:  g.Network(w.net.hosts[at.name].enter(), w.delays.here),
+		Clocks:   at.clocks.Clocks(g),
+		Rand:     random.New(w.plan.Seed, random.ForClients, uint64(operators+1+i)<<16+at.incarnation),
+		Logger:   slog.New(g.Handler(w.deps.Logger.Handler())).With("mover", at.name),
+		Observer: observe.New(at.name, at.incarnation, m, w.Now),
+	}, nil
+}
+
+// end ends the process, unless it has ended already. The caller holds world.mu.
+func (m *mover) end(fate history.ProcessFate, err error) {
+	if m.machine.gate != m.gate {
+		return
+	}
+	reason := ""
+	if err != nil {
+		reason = err.Error()
+	}
+	m.machine.world.recordProcess(m.machine.name, fate, reason)
+	m.machine.kill()
+	go m.cancel(err)
+}
+
+func (m *mover) move(ctx context.Context, o *federation.Operator, to string) error {
+	r := routes.Range{Prefix: routes.Namespace(m.Path), Slots: uint32(m.Slots)}
+	if r.Slots > 0 {
+		r.First = min(uint32(model.Slot(m.Path))/r.Slots*r.Slots, routes.Slots-r.Slots)
+		if err := o.Spread(ctx, r.Prefix); err != nil {
+			return err
+		}
+	}
+	return o.Move(ctx, r, to, federation.MoveOptions{Pause: m.Pause, Revoke: m.Revoke, Progress: m.progress})
+}
+
+func (m *mover) progress(s federation.Step) {
+	defer m.gate.Pass()
+	m.machine.world.mu.Lock()
+	defer m.machine.world.mu.Unlock()
+	m.phase = s.Phase
+	if m.Step.String() == string(s.Phase) {
+		m.interrupt()
+	}
+}
+
+// Record implements history.Recorder. It records only requests: the logs show what a mover has achieved.
+func (m *mover) Record(event history.Event) {
+	_, event = history.Unwrap(event)
+	request, is := event.(history.Request)
+	if !is || request.Command.Kind >= history.FirstRead {
+		return
+	}
+	w := m.machine.world
+	w.record.Record(request)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	telling := request.Command.Kind == history.CommandSetRoutes && (m.phase == federation.PhaseGiven || m.Path == "")
+	cleaning := request.Command.Kind == history.CommandCopyValues && m.phase == federation.PhaseMoved
+	if telling && m.Step == fault.StepTelling || cleaning && m.Step == fault.StepCleaning {
+		m.interrupt()
+	}
+}
+
+// interrupt does what the fault has planned for its step. The caller holds world.mu.
+func (m *mover) interrupt() {
+	if m.machine.gate != m.gate {
+		return
+	}
+	m.Step = 0
+	m.machine.world.nemesis.Happened(fault.EventMover, "")
+	switch {
+	case m.Crashes:
+		m.end(history.ProcessCrashed, errMoverCrashed)
+	case m.Stalls > 0:
+		m.machine.pause(fault.PauseProcess)
+		time.AfterFunc(m.Stalls, m.resume) //nolint:forbidigo // the guest's time is the world's
+	}
+}
+
+func (m *mover) resume() {
+	m.machine.world.mu.Lock()
+	defer m.machine.world.mu.Unlock()
+	if m.machine.gate == m.gate {
+		m.machine.resume()
+	}
+}
