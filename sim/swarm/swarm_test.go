@@ -284,7 +284,7 @@ func TestGates(t *testing.T) {
 		{"few seeds prove nothing", chance, 20, never("pause-leader"), ""},
 		{"no expiries", chance, 10, func(j *judge.Judged, _ int) { j.Counts.Expiries = 0 }, "no session expired"},
 		{"few grants", chance, 10, func(j *judge.Judged, _ int) { j.Counts.Grants = 2 }, "20 grants together"},
-		{"a mark that is never reached", chance, 300, unmarked, "1 marks were not reached in 300 runs: " + first},
+		{"a mark that is never reached", chance, 320, unmarked, "1 marks were not reached in 320 runs: " + first}, // 20 are federations
 		{"few seeds miss marks", chance, 20, unmarked, ""},
 		{"an oracle that compares nothing", chance, 10, idle, "WATCH compared nothing in 10 runs"},
 		{"everything is covered", budget, 2000, nil, ""},
