@@ -159,6 +159,9 @@ func (g *Grant) State() GrantState {
 	if g.release == nil {
 		now := s.client.now()
 		st.HeldUntil = until(now, g.held.remainingLocked(now))
+		if _, watched := s.grants.watched[g.held]; watched && !st.HeldUntil.IsZero() && st.HeldUntil.Before(s.alarmAt) {
+			s.armLocked(now) // a suspension has made the alarm late, and the context must not outlive this answer
+		}
 	}
 	return st
 }
@@ -181,9 +184,9 @@ func (g *Grant) HeldUntil() time.Time { return g.State().HeldUntil }
 // Context returns a context that ends when the grant is no longer valid. Its cause is an *Error
 // with ErrLost (and ReasonRevoked if the lock was revoked), or ReasonReleased.
 //
-// The context may end late by a scheduling delay. Where that matters, call Held just before acting,
-// and let the resource check Token and Floor. A context that has ended stays ended; once jeopardy
-// has passed, Context returns a new one.
+// The context may end late by a scheduling delay, and by up to 250 ms after the machine was suspended, because timers stop meanwhile.
+// Where that matters, call Held just before acting, and let the resource check Token and Floor. A context that has ended stays ended;
+// once jeopardy has passed, Context returns a new one.
 func (g *Grant) Context() context.Context {
 	s := g.session
 	s.mu.Lock()

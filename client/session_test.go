@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -101,6 +102,19 @@ func TestSuspensionEndsValidityAtOnce(t *testing.T) {
 		assert.True(t, session.ValidUntil().IsZero())
 		pass(3 * time.Second)
 		assert.True(t, g.Held(), "a heartbeat that was sent since is acknowledged")
+	})
+}
+
+func TestContextEndsWhenHeldUntilSaysAfterASuspension(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1")
+		c := s.connect(t, "c")
+		g := acquired(t, c.session(t).Lock("/a"))
+		held, now := g.Context(), clockwork.NewRealClock().Now()
+		c.bent.suspended.Add(int64(g.HeldUntil().Sub(now) - time.Millisecond))
+		require.Equal(t, time.Millisecond, g.HeldUntil().Sub(now))
+		pass(2 * time.Millisecond)
+		assert.Error(t, held.Err())
 	})
 }
 
