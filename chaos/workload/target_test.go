@@ -158,6 +158,8 @@ func (target) Transfer(context.Context, string) error          { return fault.Er
 func (target) Backup(context.Context) error                    { return fault.ErrUnsupported }
 func (target) Snapshot(context.Context, string) error          { return fault.ErrUnsupported }
 func (target) Restore(fault.Restoration) error                 { return fault.ErrUnsupported }
+func (target) RunMover(context.Context, fault.Mover) error     { return fault.ErrUnsupported }
+func (target) MayRestore(fault.Restoration) bool               { return false }
 
 // TestDrawnPlans plays complete drawn plans with their faults on a real cluster, and heals a core
 // whose clients must finish. CHAOS_SEEDS sets the number of runs, CHAOS_FIRST the first seed.
