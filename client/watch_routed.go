@@ -186,8 +186,9 @@ func (w *routedWatch) restart(ctx context.Context) error {
 // checkPosition decides what becomes of the position of WatchAfter, once the table is up to date.
 func (w *routedWatch) checkPosition() error {
 	all := w.client.router.routes()
-	switch clients, err := w.client.watched(w.prefix, all); {
-	case w.options.after == nil || err != nil:
+	clients, _ := w.client.watched(w.prefix, all) // startWatch meets the same error
+	switch {
+	case w.options.after == nil || len(clients) == 0:
 	case w.options.listing:
 		w.options.after = nil // the present is not older
 	case len(clients) > 1:

@@ -75,7 +75,7 @@ func capNodes(b *testing.B, clusters []*harness.Cluster) {
 	}
 	for _, c := range clusters {
 		for _, n := range c.Nodes {
-			group, err := os.MkdirTemp(root, "lockstep-bench-")
+			group, err := os.MkdirTemp(root, "lockstep-bench-") //nolint:usetesting // a cgroup is a directory below root
 			if err != nil {
 				b.Skip("needs root")
 			}

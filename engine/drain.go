@@ -56,7 +56,8 @@ type Draining struct {
 	Until  LogTime
 }
 
-const drainIsOver = "the drain has ended, because the mover was too slow, another one has ended it, or the clusters have changed: move again"
+const drainIsOver = "the drain has ended, because the mover was too slow, another one has ended it, " +
+	"or the clusters have changed: move again"
 
 func (*Drain) lock() (string, rights.Verbs)     { return everything, rights.Admin }
 func (*GiveRange) lock() (string, rights.Verbs) { return everything, rights.Admin }

@@ -8,9 +8,10 @@ import (
 )
 
 const (
-	// MaxNamespaces bounds the namespaces with routes of their own, and MaxSpread those of them that are spread.
+	// MaxNamespaces bounds the namespaces with routes of their own.
 	MaxNamespaces = 1024
-	MaxSpread     = 16
+	// MaxSpread bounds those of them that are spread.
+	MaxSpread = 16
 
 	// maxBytes lets a table fit into one request. rowBytes covers the numbers of a route or a cluster.
 	maxBytes = 768 << 10

@@ -41,7 +41,7 @@ func (e *everywhere) step(ctx context.Context, do func(ctx context.Context, i in
 	defer cancel()
 	for i, err := range query.Each(e.clusters, func(i int, c *client.Client) error {
 		if e.errs[i] != nil {
-			return nil
+			return nil //nolint:nilerr // its first error stays
 		}
 		return do(ctx, i, c)
 	}) {
