@@ -27,7 +27,7 @@ type Limits struct {
 	// Kinds are the kinds of faults to draw from, as fault.Kind.Among selects them; nil means all. If Kinds is set, the
 	// plan contains each of them that is possible.
 	Kinds []string
-	// Calm draws no faults at all.
+	// Calm draws no faults at all, except for the plain moves of a federation.
 	Calm bool
 	// MaxClients bounds the number of client processes. MaxRate bounds how many operations all
 	// workers together begin a second when nothing delays them. 0 means the scene's default.

@@ -50,7 +50,10 @@ func TestProp_DrawnPlansAreValid(t *testing.T) {
 			require.Equal(t, limits.Transport, p.Settings.Transport)
 		}
 		if limits.Calm {
-			require.Empty(t, p.Faults)
+			for _, f := range p.Faults {
+				require.Equal(t, SceneFederation, limits.Scene)
+				require.Equal(t, "move", fault.KindOf(f.What).Name)
+			}
 		}
 		require.NotEmpty(t, p.Clients())
 	})
