@@ -314,3 +314,17 @@ func TestRouting_LeaseIsFoundByItsSecret(t *testing.T) {
 		require.ErrorIs(t, heir.Lease(lease.Secret()).Extend(ctx, 0), client.ErrLost)
 	})
 }
+
+func TestBreakerOfAWipedClusterClosesByItself(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *federated) {
+		c := f.open("a")
+		f.set(c, "/orders/1", "lost")
+		f.Clusters["b"].Crash("b1")
+		require.ErrorIs(t, errOf(c.Value(t.Context(), "/orders/1")), client.ErrUnavailable)
+		f.sleep(time.Minute)
+		f.Clusters["b"].Restore(nil)
+		f.sync("a")
+		f.sleep(time.Minute)
+		require.NoError(t, errOf(c.Acquire(t.Context(), "/orders/1", client.WithWait(0))))
+	})
+}

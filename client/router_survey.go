@@ -61,8 +61,10 @@ func (r *router) sweep(one *Client, silent bool) {
 	if !r.active() {
 		return
 	}
+	needed := silent && one.awaitsCluster()
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	one.health.wanted = one.health.wanted || needed
 	switch h := &one.health; {
 	case !silent:
 		h.silentSince, h.surveys = time.Time{}, 0
@@ -231,6 +233,15 @@ func (c *Client) replaceCluster(id string, epoch uint64) {
 	defer c.mu.Unlock()
 	c.clusterID, c.epoch = id, epoch
 	c.leader, c.members, c.led = nil, nil, nil
+}
+
+// awaitsCluster reports whether sessions or calls wait for the client's own cluster. Some have no caller, such as the breaker's probe.
+func (c *Client) awaitsCluster() bool {
+	return slices.ContainsFunc(c.links, func(l *link) bool {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return len(l.sessions)+len(l.waiting) > 0
+	})
 }
 
 // connected reports whether the client has a connection to its own cluster.
