@@ -213,7 +213,7 @@ func silentClusterIsNamed(t *testing.T, a, b *harness.Cluster) {
 	b.Nodes[0].Start(t)
 	b.WaitLeader(t)
 	exitsWith(t, a, 0, "status", "different revoked certificates")
-	exitsWith(t, a, 75, "routes move /near --to b", "sync --from a")
+	exitsWith(t, a, 75, "routes move /near --to b", "sync --from CLUSTER")
 	exitsWith(t, a, 75, "routes sync --from b", "burglar.* would be accepted again")
 	exitsWith(t, a, 0, "routes sync --from a", "copied from a to b")
 }
