@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -65,7 +66,7 @@ func (h *Hub) Serve(ctx context.Context, deps Deps, dst Stream, frames *transpor
 		defer close(ended)
 		p.run(ctx, orders)
 	}()
-	err := read(frames, orders, ended)
+	err := p.read(frames, orders, ended)
 	if !errors.Is(err, io.EOF) {
 		dst.Reset()
 	}
@@ -74,11 +75,16 @@ func (h *Hub) Serve(ctx context.Context, deps Deps, dst Stream, frames *transpor
 }
 
 // read passes requests on until the stream ends.
-func read(frames *transport.FrameReader, orders chan<- *lockstepv1.WatchRequest, ended <-chan struct{}) error {
+func (p *pump) read(frames *transport.FrameReader, orders chan<- *lockstepv1.WatchRequest, ended <-chan struct{}) error {
 	for {
 		request := new(lockstepv1.WatchRequest)
 		if err := transport.ReadMessage(frames, request); err != nil {
 			return err
+		}
+		if stop := request.GetStop(); stop != nil {
+			p.stopping.Store(stop.GetWatch())
+		} else {
+			p.stopping.CompareAndSwap(request.GetStart().GetWatch(), 0) // the number may be used again
 		}
 		select {
 		case orders <- request:
@@ -88,7 +94,7 @@ func read(frames *transport.FrameReader, orders chan<- *lockstepv1.WatchRequest,
 	}
 }
 
-// pump sends events to the watches of one stream. Only its own goroutine uses it.
+// pump sends events to the watches of one stream. Only its own goroutine uses it, except for stopping.
 //
 // All watches of a stream share one place in the history, so that each event is examined once,
 // however many watches exist. A watch that starts further back first catches up to that place. The
@@ -98,6 +104,8 @@ type pump struct {
 	hub  *Hub
 	deps Deps
 	dst  Stream
+	// stopping is the watch that the client has stopped last, or 0. That request may still be queued.
+	stopping atomic.Uint64
 
 	watches map[uint64]*watch
 	// under and at map paths to the watches that cover them: under for prefix watches, at for exact

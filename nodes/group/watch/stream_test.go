@@ -417,3 +417,33 @@ func TestPanicIsReportedAndEndsTheStream(t *testing.T) {
 		assert.True(t, c.reset)
 	})
 }
+
+// A client stops a watch whose loop is slow, and resumes it later. Each time, its other watches would wait for the whole backlog.
+func TestStopEndsTheCatchingUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const backlog = 5000
+		hub := newHub(t, watch.DefaultConfig())
+		feed(hub, 1, slices.Repeat([]string{"/a"}, backlog)...)
+		c := connect(t, hub, newState(hub), clockwork.NewRealClock())
+		c.held = make(chan struct{}, 1)
+		c.held <- struct{}{}
+		c.start(&lockstepv1.StartWatch{Watch: 1, Prefix: "/b"})
+		c.started(1)
+
+		replay := &lockstepv1.StartWatch{Watch: 2, Prefix: "/a", After: &lockstepv1.Position{Index: 1}}
+		c.start(replay)
+		c.send(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Stop{Stop: &lockstepv1.StopWatch{Watch: 2}}})
+		synctest.Wait()
+		close(c.held)
+		sent := 0
+		for f := c.next(); f.GetEnded() == nil; f = c.next() {
+			sent += len(f.GetEvents().GetEvents())
+		}
+		require.LessOrEqual(t, sent, 512, "one read of the history")
+		c.ended(2)
+
+		c.start(replay) // the number is free again
+		c.started(2)
+		c.events(2, backlog)
+	})
+}

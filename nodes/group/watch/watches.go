@@ -201,6 +201,10 @@ func (p *pump) join(w *watch) bool {
 		probe.Reached(probe.WatchJoinedFromBehind)
 	}
 	for number := w.from; number < p.cursor; {
+		if p.stopping.Load() == w.id { // the other watches must not wait for events that nobody wants
+			p.ended(w.id, lockstepv1.WatchEnded_REASON_STOPPED, "")
+			return false
+		}
 		limit := min(uint64(cap(p.scratch.events)), p.cursor-number)
 		events, next, through, err := p.hub.Read(number, p.scratch.events[:0:limit])
 		if err != nil {
