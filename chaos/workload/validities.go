@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/validity"
 	"lockstep/linearizability/history"
 )
 
@@ -139,15 +140,16 @@ func (b *validities) forgetLocked(h *holding) {
 // ask checks whether the grant is held, records the answer, and schedules the next check.
 func (b *validities) ask(h *holding) bool {
 	asked := b.moment()
-	now, st, left := b.sample(h.grant)
+	at, st, left := b.sample(h.grant)
 	if !b.known(h, st) {
 		// The grant was converted, perhaps after the check began, so the answer counts from now on.
 		asked = b.moment()
-		now, st, left = b.sample(h.grant)
+		at, st, left = b.sample(h.grant)
 	}
+	now := at.Mono
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.noteLocked(h, asked, st, left)
+	b.noteLocked(h, asked, at.Boot, st, left)
 	if left > 0 {
 		h.until, h.overdue = now.Add(left), 0
 	}
@@ -194,20 +196,20 @@ func (b *validities) scheduleLocked(h *holding) {
 // stater is a grant or a lease.
 type stater interface{ State() client.GrantState }
 
-// sample asks the client how long the grant will be held from now on. It reads now after the
-// answer. Nothing after the last clock reading can stop this process, so a caller that records at
-// once records what is true at that moment.
-func (b *validities) sample(g stater) (now time.Time, st client.GrantState, left time.Duration) {
+// sample asks the client how long the grant will be held from now on. It reads now.Boot before the answer, and now.Mono after it.
+// No fault can stop this process after the last clock reading, so a caller that records at once records what is true at that moment.
+func (b *validities) sample(g stater) (now validity.Reading, st client.GrantState, left time.Duration) {
 	clocks := b.p.deps.Clocks
 	for range maxTries {
-		boot, before := clocks.Boot(), clocks.Mono.Now()
+		now.Boot = clocks.Boot()
+		before := clocks.Mono.Now()
 		st = g.State()
-		now = clocks.Mono.Now()
-		stopped := now.Sub(before) > stoppedFor || clocks.Boot()-boot > stoppedFor
+		now.Mono = clocks.Mono.Now()
+		stopped := now.Mono.Sub(before) > stoppedFor || clocks.Boot()-now.Boot > stoppedFor
 		if st.HeldUntil.IsZero() {
 			return now, st, 0
 		}
-		left = st.HeldUntil.Sub(now)
+		left = st.HeldUntil.Sub(now.Mono)
 		if !stopped {
 			return now, st, max(left, 0)
 		}
@@ -233,13 +235,14 @@ func (b *validities) moment() time.Duration {
 }
 
 // noteLocked records an answer: every positive one, and the first negative one.
-func (b *validities) noteLocked(h *holding, asked time.Duration, st client.GrantState, left time.Duration) {
+func (b *validities) noteLocked(h *holding, asked, boot time.Duration, st client.GrantState, left time.Duration) {
 	if left <= 0 && (h.told || !st.HeldUntil.IsZero()) {
 		return // already recorded, or the process was too busy for a certain answer
 	}
 	h.told = left <= 0
 	said := b.saying(h, st)
 	said.Held, said.For = left > 0, left
+	said.Boot = boot
 	if b.p.backdating != nil && left > 0 && st.Token == h.token && st.Mode == h.mode {
 		b.p.backdating.RecordAt(asked, said)
 		return

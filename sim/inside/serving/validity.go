@@ -108,6 +108,7 @@ func (t *tenant) reliesOn(v history.Valid) {
 	t.require(viewIsOfTheLog, !past(t.seenAt) || !g.endedBy(t.seen), "%s relies on token %d, which ended at %v, and has seen %v",
 		t.name, v.Token, g.ended, t.seen)
 
+	asked := cmp.Or(v.Boot, now)
 	var until instant
 	for _, r := range t.renewals {
 		if past(t.shortened.sent) && r.version <= t.shortened.version {
@@ -117,11 +118,11 @@ func (t *tenant) reliesOn(v history.Valid) {
 			until = max(until, r.sent+r.length)
 		}
 	}
-	t.require(validityNeedsAHeartbeat, v.For <= until-now, "%s relies on token %d for %v, and its heartbeats allow %v",
-		t.name, v.Token, v.For, until-now)
+	t.require(validityNeedsAHeartbeat, v.For <= until-asked, "%s relies on token %d for %v, and its heartbeats allow %v",
+		t.name, v.Token, v.For, until-asked)
 	if g.timed {
-		t.require(holdsCountFromTheRequest, v.For <= t.holds[g]-now, "%s relies on token %d for %v, and its hold allows %v",
-			t.name, v.Token, v.For, t.holds[g]-now)
+		t.require(holdsCountFromTheRequest, v.For <= t.holds[g]-asked, "%s relies on token %d for %v, and its hold allows %v",
+			t.name, v.Token, v.For, t.holds[g]-asked)
 	}
 
 	givenUp := past(t.ended) || past(t.revoked[g.revocation]) || past(t.released[g]) && !g.reentered
