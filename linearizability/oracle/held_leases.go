@@ -14,6 +14,17 @@ type keptLease struct {
 	validity
 	// number is the lease's number once the operation has succeeded.
 	number uint64
+	// clockSets holds when the client's wall clock was set during the operation.
+	clockSets []time.Duration
+}
+
+// leaseLeft is left for a lease. The client may count from a later attempt, which it has sent while its wall clock was further behind.
+func (k *keeping) leaseLeft(kept *keptLease, now time.Duration) time.Duration {
+	least := k.left(kept.call.Client, kept.validity, now)
+	for _, at := range kept.clockSets {
+		least = min(least, k.left(kept.call.Client, validity{sent: at, length: kept.length}, now))
+	}
+	return least
 }
 
 // leaseLine checks that a worker relies on a lease for its remaining time, counted from the call at the earliest. It does not judge
@@ -33,6 +44,12 @@ func (k *keeping) leaseLine(l history.Line) {
 				}
 			}
 		}
+	case history.Clock:
+		for _, kept := range k.leases {
+			if kept.number == 0 && kept.call.Client == e.Name {
+				kept.clockSets = append(kept.clockSets, l.At)
+			}
+		}
 	case history.Return:
 		for _, kept := range k.leases {
 			if kept.call.Op == e.Op {
@@ -42,7 +59,7 @@ func (k *keeping) leaseLine(l history.Line) {
 	case history.Valid:
 		if kept := k.leases[e.Worker]; kept != nil && kept.number == e.Session && e.Session != 0 {
 			k.checked()
-			if left := k.left(e.Client, kept.validity, l.At); e.For < left-k.lag {
+			if left := k.leaseLeft(kept, l.At); e.For < left-k.lag {
 				k.broke([]uint64{kept.seq, l.Seq}, "%s: %s holds the lease with token %d valid for %v at %v, and must for %v",
 					e.Path, e.Worker, e.Token, e.For, l.At, left)
 			}

@@ -153,3 +153,31 @@ func TestOraclesCatchWrongLeases(t *testing.T) {
 		})
 	}
 }
+
+func TestHeldKnowsThatALeaseMayCountFromALaterAttempt(t *testing.T) {
+	// The client's wall clock is set back and then corrected, and the client does not rely on its lease.
+	doubted := func(duringCall bool) *run {
+		r := newRun(t)
+		p := r.join("c1")
+		c := history.Command{
+			Kind: history.CommandAcquireLease, Path: "/x", Mode: history.Exclusive, Hold: time.Minute,
+			SecretHash: strings.Repeat("a", 64), Principal: p.name,
+		}
+		op := p.call(history.Call{Operation: history.OpAcquireLease, SecretHash: c.SecretHash, Path: c.Path, Mode: c.Mode})
+		r.pass(time.Second)
+		if duringCall {
+			r.record(history.Clock{Name: p.name, By: -time.Hour})
+		}
+		g := p.commit(c)[0].Grant
+		p.returned(op, history.Return{Outcome: history.OutcomeOK, Session: g.Session, Token: g.Token})
+		if !duringCall {
+			r.record(history.Clock{Name: p.name, By: -time.Hour})
+		}
+		r.pass(time.Second)
+		r.record(history.Clock{Name: p.name, By: time.Hour})
+		r.record(history.Valid{Client: p.name, Worker: "c1/w1", Session: g.Session, Path: g.Path, Token: g.Token})
+		return r
+	}
+	doubted(true /* duringCall */).keeps(oracle.Held)
+	doubted(false /* duringCall */).breaks(oracle.Held, "and must for")
+}
