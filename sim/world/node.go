@@ -98,7 +98,8 @@ func (n *node) start() {
 	n.stop = stop
 	n.world.recordProcess(n.name, history.ProcessStarted, "")
 	if !n.intruder {
-		n.world.deps.Inside.Serving(func(m *serving.Monitor) { m.NodeStarted(n.name, n.clocks.Clocks(gate.New())) })
+		batches := serving.BatchLimits{Commands: n.world.plan.Settings.BatchCommands, Bytes: n.world.plan.Settings.BatchBytes}
+		n.world.deps.Inside.Serving(func(m *serving.Monitor) { m.NodeStarted(n.name, n.clocks.Clocks(gate.New()), batches) })
 	}
 	if n.foreign && !n.intruder {
 		n.foreign = false
