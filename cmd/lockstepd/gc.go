@@ -12,17 +12,13 @@ import (
 const (
 	// minHeapGoal keeps a busy node with little data from collecting garbage many times a second.
 	minHeapGoal = 64 << 20
-	// memoryLimit is the default for GOMEMLIMIT. A node reaches it only if clients exhaust all limits (docs/reference.md).
-	memoryLimit = 12 << 30
 	// goMinHeap is Go's own minimum heap size. See https://go.dev/doc/gc-guide#GOGC, which also defines the heap goal.
 	goMinHeap = 4 << 20
 )
 
 // tuneGC sets the node's defaults for the garbage collector. GOMEMLIMIT and GOGC override them.
 func tuneGC() {
-	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(memoryLimit)
-	}
+	debug.SetMemoryLimit(heapLimit())
 	if os.Getenv("GOGC") == "" {
 		keepMinHeapGoal()
 	}

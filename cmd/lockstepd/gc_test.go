@@ -18,7 +18,7 @@ func TestHeapGoalHasAFloor(t *testing.T) {
 		return
 	}
 	tuneGC()
-	require.EqualValues(t, memoryLimit, runtimeMetric("/gc/gomemlimit:bytes"))
+	require.EqualValues(t, min(heapLimit(), maxHeap), runtimeMetric("/gc/gomemlimit:bytes"))
 	for _, mib := range []struct{ live, goal uint64 }{{0, 64}, {16, 64}, {100, 200}, {0, 64}} {
 		live := make([]byte, mib.live<<20)
 		require.Eventually(t, func() bool {

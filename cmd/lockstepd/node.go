@@ -31,6 +31,7 @@ import (
 	"lockstep/nodes/disk"
 	"lockstep/nodes/disk/auditlog"
 	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/share"
 	"lockstep/transport/choice"
 	"lockstep/transport/clocks/system"
 	"lockstep/transport/proxy"
@@ -122,6 +123,9 @@ func runNode(ctx context.Context, loaded *settings.Loaded, stderr io.Writer) (er
 	}
 	go reporter.Run(following)
 	tuneGC()
+	if heap := heapLimit(); heap < maxHeap {
+		logger.Info("the limits for clients follow the memory limit", "heap_bytes", heap, "connections", cfg.Shares[share.Connections])
+	}
 	api := httpapi.New(httpapi.Config{Origins: s.HTTP.Origins}, node, clocks.Mono, logger)
 	defer api.Close()
 	gate.SetGateway(func(v *secure.GatewayConn) { api.Serve(v) })
@@ -192,6 +196,7 @@ func nodeConfig(s *settings.Settings) nodes.Config {
 	cfg.Cluster = s.Cluster
 	cfg.Federation = s.Federation
 	cfg.Version = version.Agent("lockstepd")
+	cfg.Shares = sharesFor(heapLimit())
 	cfg.Listen = s.Listen
 	cfg.Address = s.AdvertiseAddress()
 	cfg.Members = s.Members
