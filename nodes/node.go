@@ -212,6 +212,32 @@ func (n *Node) Ready() error {
 	}
 }
 
+// MayStop returns nil if this node has no vote, or if a majority of the voters is up to date without it. Otherwise it returns
+// ErrNoQuorum. It takes about a second, and reserves nothing: two nodes that ask together may both get nil.
+func (n *Node) MayStop() error {
+	if err := n.Healthy(); err != nil {
+		return err
+	}
+	voters, others := 0, 0
+	for _, m := range n.server.Survey().GetNodes() {
+		self, votes := m.GetMember().GetNode() == n.cfg.Node, m.GetMember().GetVoter()
+		if self && (!votes || m.GetStatus().GetClusterId() == "") { // an empty disk has no vote
+			return nil
+		}
+		if votes {
+			voters++
+		}
+		if votes && !self && m.GetStatus().GetQuorum() && m.GetProblem() == "" {
+			others++
+		}
+	}
+	if others <= voters/2 {
+		return fmt.Errorf("%w: without this node, only %d of its %d voters would work; to see the others, run `lockstep status`",
+			ErrNoQuorum, others, voters)
+	}
+	return nil
+}
+
 // Status returns what the node knows about itself and the cluster.
 func (n *Node) Status() *lockstepv1.Status {
 	if n.raft.Load() == nil {

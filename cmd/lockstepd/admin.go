@@ -26,7 +26,7 @@ const maxProfile = 60
 // monitoring cannot log in is better than none: without a usable token, the server refuses those who need one.
 func adminConfig(s *settings.Settings, identity *renewal.Reloader, logger *slog.Logger) (adminserver.Config, *adminserver.Pair, error) {
 	cfg := adminserver.Config{
-		Open:   []string{"/healthz", "/readyz"},
+		Open:   []string{"/healthz", "/readyz", "/may-stop"},
 		Access: adminserver.Access{Token: s.Admin.Token, Principals: s.Admin.Principals, Hosts: s.Admin.Hosts},
 	}
 	if s.Admin.Listen == "" {

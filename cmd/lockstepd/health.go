@@ -28,13 +28,16 @@ const maxHealth = 4 << 10
 func healthCommand(stdout io.Writer, standard string) *cobra.Command {
 	loaded := settings.New()
 	var file string
-	var ready bool
-	var timeout time.Duration
+	var ready, mayStop bool
+	var timeout, wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "health",
 		Short: "Check the health of the node on this machine",
 		Long: `Asks the admin HTTP server of the node on this machine. The exit code is 0 if the node is up, or, with
 --ready, if it can serve clients. Otherwise it is 1, and the message has the reason.
+
+With --may-stop, it is 0 only if the node has no vote, or if a majority of the voters is up to date
+without it. Ask that before each step of a rolling restart, on one node at a time.
 
 The address of the server is admin.listen in the node's configuration file, or --admin-listen. Without
 either, it is the default address.
@@ -43,6 +46,7 @@ Containers need no other program for their health checks. Restart a node that is
 clients to other nodes while it is not ready, but do not restart it: it may be waiting for them.`,
 		Example: `  lockstepd health
   lockstepd health --ready
+  lockstepd health --may-stop --wait 10m && systemctl restart lockstepd
   lockstepd health --config n1/node.yaml`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -59,12 +63,15 @@ clients to other nodes while it is not ready, but do not restart it: it may be w
 				return usagef("health: --timeout %v is not positive", timeout)
 			}
 			path := "/healthz"
-			if ready {
+			switch {
+			case ready && mayStop:
+				return usagef("health: give either --ready or --may-stop")
+			case ready:
 				path = "/readyz"
+			case mayStop:
+				path = "/may-stop"
 			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
-			defer cancel()
-			answer, err := askAdmin(ctx, loaded.Admin, path)
+			answer, err := awaitAdmin(cmd.Context(), loaded.Admin, path, timeout, wait)
 			if err != nil {
 				return err
 			}
@@ -75,9 +82,28 @@ clients to other nodes while it is not ready, but do not restart it: it may be w
 	cmd.Flags().StringVar(&file, "config", standard,
 		"configuration file of the node; the default is read only if it exists, and if --admin-listen is not given")
 	cmd.Flags().BoolVar(&ready, "ready", false, "ask whether the node can serve clients")
+	cmd.Flags().BoolVar(&mayStop, "may-stop", false, "ask whether the cluster would keep its quorum without the node")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "ask again until the answer is yes, for at most this long")
 	cmd.Flags().DurationVar(&timeout, "timeout", 3*time.Second, "how long to wait for the answer")
 	cmd.Flags().AddFlag(loaded.Flags.Lookup("admin-listen"))
 	return cmd
+}
+
+// awaitAdmin repeats askAdmin until it succeeds, or wait has passed. Each attempt takes at most timeout.
+func awaitAdmin(ctx context.Context, admin settings.Admin, path string, timeout, wait time.Duration) (string, error) {
+	for deadline := time.Now().Add(wait); ; {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
+		answer, err := askAdmin(attempt, admin, path)
+		cancel()
+		if err == nil || admin.Listen == "" || time.Until(deadline) <= 0 {
+			return answer, err
+		}
+		select {
+		case <-time.After(min(time.Second, time.Until(deadline))):
+		case <-ctx.Done():
+			return "", err
+		}
+	}
 }
 
 // askAdmin returns the answer of the node's admin HTTP server, or an error if the answer is not 200.

@@ -55,6 +55,8 @@ func TestHealth(t *testing.T) {
 		{"silent", "--timeout 20ms --admin-listen " + silent.Addr().String(), "did not answer in time", exits.Failure},
 		{"no admin server", "--admin-listen=", "admin.listen is empty", exits.Config},
 		{"no file", "--config /no/such/file", "cannot read the configuration file", exits.Config},
+		{"two questions", "--ready --may-stop", "give either", exits.Usage},
+		{"never ready", "--config " + file + " --ready --wait 20ms", "no leader is known", exits.Failure},
 		{"no time", "--timeout 0s", "is not positive", exits.Usage},
 	} {
 		t.Run(c.name, func(t *testing.T) {

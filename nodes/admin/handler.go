@@ -15,19 +15,23 @@ type Node interface {
 	Healthy() error
 	// Ready returns nil while the node can serve clients.
 	Ready() error
+	// MayStop returns nil if the cluster would keep its quorum without the node.
+	MayStop() error
 	// Status returns what the node knows about itself and the cluster.
 	Status() *lockstepv1.Status
 }
 
 // Handler returns a handler that serves
 //
-//	/healthz  200 while the node runs, else 503: restart it
-//	/readyz   200 while it can serve clients, else 503: send them elsewhere
-//	/status   the node's status as JSON; 64-bit numbers are strings
+//	/healthz   200 while the node runs, else 503: restart it
+//	/readyz    200 while it can serve clients, else 503: send them elsewhere
+//	/may-stop  200 if the cluster would keep its quorum without it, else 503: wait
+//	/status    the node's status as JSON; 64-bit numbers are strings
 func Handler(node Node) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /healthz", check(node.Healthy))
 	mux.Handle("GET /readyz", check(node.Ready))
+	mux.Handle("GET /may-stop", check(node.MayStop))
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) { status(w, node.Status()) })
 	return mux
 }

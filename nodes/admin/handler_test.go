@@ -17,6 +17,7 @@ import (
 type node struct{ healthy, ready error }
 
 func (n node) Healthy() error { return n.healthy }
+func (n node) MayStop() error { return n.ready }
 func (n node) Ready() error   { return n.ready }
 func (n node) Status() *lockstepv1.Status {
 	return &lockstepv1.Status{Node: "n1", Term: 7, Leader: &lockstepv1.Member{Node: "n2"}}

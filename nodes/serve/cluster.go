@@ -49,6 +49,16 @@ func (s *Server) survey() {
 	}
 }
 
+// Survey returns the status of all members, from a survey that began after the call. The caller must not change it.
+func (s *Server) Survey() *lockstepv1.Cluster {
+	s.survey() // this one may have begun earlier
+	s.clocks.Mono.Sleep(surveyPause)
+	s.survey()
+	s.surveys.mu.Lock()
+	defer s.surveys.mu.Unlock()
+	return s.surveys.latest
+}
+
 func (s *Server) runSurvey() {
 	c := s.askAll()
 	c.Leader = cmp.Or(diagnosis.Leader(c), silentLeader(c))
