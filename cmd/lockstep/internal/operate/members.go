@@ -60,7 +60,7 @@ refuses the change.`,
 	}
 	listMembers(conn, out, list)
 	cmd.AddCommand(list, addMemberCommand(conn, out), promoteMemberCommand(conn, out), demoteMemberCommand(conn, out),
-		replaceMemberCommand(conn, out),
+		replaceMemberCommand(conn, out), applyMembersCommand(conn, out),
 		setAddressCommand(conn, out), transferCommand(conn, out), removeMemberCommand(conn, out))
 	for _, change := range cmd.Commands() {
 		if change != list { // several people may share an operator's certificate

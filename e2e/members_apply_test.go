@@ -1,0 +1,71 @@
+//go:build unix
+
+package e2e
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
+)
+
+func TestMembersApply(t *testing.T) {
+	testenv.Slow(t, "restarts nodes many times")
+	c := harness.StartCluster(t, harness.Options{})
+	c.WaitServing(t, c.Nodes...)
+	n1, n2, n3 := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	n4, n5 := c.Spare(t), c.Spare(t)
+	apply := func(voters ...*harness.Node) []string {
+		args := []string{"members", "apply"}
+		for _, n := range voters {
+			args = append(args, n.Name+"="+n.Address)
+		}
+		return args
+	}
+	refuses := func(want int, says string, args ...string) {
+		code, out := c.Run(t, args...)
+		require.Equal(t, want, code, out)
+		require.Contains(t, out, says)
+	}
+	mayStop := func(n *harness.Node, wait string) bool {
+		args := []string{"health", "--may-stop", "--wait", wait, "--config", filepath.Join(c.Data, n.Name, "node.yaml")}
+		return harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: args}).Wait(t) == 0
+	}
+	c.Must(t, "set", "/config", "precious")
+	refuses(64, "the voters are missing", apply()...)
+	refuses(64, "repeats a name", apply(n1, n1)...)
+	refuses(75, "none of the current voters", apply(n4)...)
+	refuses(75, "set-address", append(apply(n1, n4), "n2=127.0.0.1:1")...)
+	require.Len(t, members(t, c), 3)
+
+	// Only a member that runs on an empty disk loses its old one.
+	disk := members(t, c)[n3.Name].Disk
+	n3.Kill(t)
+	require.Contains(t, c.Must(t, apply(n1, n2, n3)...), "n3 does not answer")
+	require.Equal(t, disk, members(t, c)[n3.Name].Disk)
+	require.False(t, mayStop(n1, "1s"))
+	c.Wipe(t, n3)
+	n3.Start(t)
+	harness.Eventually(t, "the empty node to answer", func() bool { return c.Status(n3) != nil })
+	require.Contains(t, c.Must(t, apply(n1, n2, n3)...), "n3 is running on an empty disk")
+	require.True(t, mayStop(n1, "30s"))
+
+	// Nobody leaves before the new nodes vote. Then the leader leaves, too.
+	c.Must(t, "members", "transfer", n1.Name)
+	require.Contains(t, c.Must(t, append(apply(n3, n4, n5), "--no-wait")...), "Still without a vote: n4, n5.")
+	require.Len(t, members(t, c), 5)
+	n4.Start(t)
+	n5.Start(t)
+	c.Must(t, apply(n3, n4, n5)...)
+	require.Equal(t, "Voters: n3, n4, n5", c.Must(t, apply(n3, n4, n5)...))
+	require.Len(t, members(t, c), 3)
+
+	// Removed nodes return with their old disks.
+	c.Must(t, apply(n1, n2, n3)...)
+	n4.Kill(t)
+	n5.Kill(t)
+	require.Equal(t, "precious", c.Must(t, "get", "/config"))
+}
