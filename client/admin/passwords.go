@@ -43,15 +43,65 @@ func (a *Client) IssuePassword(ctx context.Context, principal, note string, limi
 	if err := a.backend.CheckString(op, "the principal and the note", principal+" "+note); err != nil {
 		return "", Password{}, err
 	}
-	text, id := password.New()
-	hash, m := password.Hash(text), limits.change(id)
-	m.Principal, m.Note = principal, note
-	m.Hash = hash[:]
-	m.Issued = a.backend.Now().Unix()
+	text, _ := password.New()
+	m := a.newPassword(text, principal, note, limits)
 	if err := a.changePassword(ctx, op, func(*Access) (*lockstepv1.Password, error) { return m, nil }); err != nil {
 		return "", Password{}, err
 	}
 	return text, passwordOf(m), nil
+}
+
+// ImportPassword is like IssuePassword for a password that the caller has generated: "lockstep_", 12 random hexadecimal digits, "_"
+// and 32 more. It may be repeated: if the principal has this password already, only the limits change. It returns the same
+// errors as IssuePassword.
+func (a *Client) ImportPassword(ctx context.Context, text, principal, note string, limits PasswordLimits) (p Password, err error) {
+	const op = "import password"
+	if err := a.backend.CheckString(op, "the principal and the note", principal+" "+note); err != nil {
+		return Password{}, err
+	}
+	if !password.Valid(text) {
+		return Password{}, &client.Error{
+			Op: op, Err: client.ErrInvalid,
+			Detail: "a password must be random, and have this form: echo lockstep_$(openssl rand -hex 6)_$(openssl rand -hex 16)",
+		}
+	}
+	m := a.newPassword(text, principal, note, limits)
+	err = a.changePassword(ctx, op, func(*Access) (*lockstepv1.Password, error) {
+		f, err := a.backend.Send(ctx, op, false /* changes */, withHashes())
+		list, err := expect(op, f.GetAcl(), err)
+		if err != nil {
+			return nil, err
+		}
+		p = passwordOf(m)
+		i := slices.IndexFunc(list.GetPasswords(), func(p *lockstepv1.Password) bool { return p.GetId() == m.GetId() })
+		if i < 0 {
+			return m, nil
+		}
+		existing := list.GetPasswords()[i]
+		if existing.GetPrincipal() != principal || !slices.Equal(existing.GetHash(), m.GetHash()) {
+			return nil, &client.Error{
+				Op: op, Err: client.ErrInvalid,
+				Detail: "the password " + p.ID + " exists with another secret or principal: generate a whole new one, also its ID",
+			}
+		}
+		p.Note, p.Issued = existing.GetNote(), passwordOf(existing).Issued
+		return limits.change(p.ID), nil
+	})
+	return p, err
+}
+
+// newPassword returns the change that adds a well-formed password.
+func (a *Client) newPassword(text, principal, note string, limits PasswordLimits) *lockstepv1.Password {
+	id, _ := password.ID(text)
+	hash, m := password.Hash(text), limits.change(id)
+	m.Principal, m.Note = principal, note
+	m.Hash = hash[:]
+	m.Issued = a.backend.Now().Unix()
+	return m
+}
+
+func withHashes() *lockstepv1.ClientFrame {
+	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{WithHashes: true}}}
 }
 
 // LimitPassword lets edit change the limits of a password, and returns the new description. It calls edit again if
@@ -87,10 +137,9 @@ func (a *Client) RevokePassword(ctx context.Context, id string) (p Password, err
 // same errors as LimitPassword.
 func (a *Client) CopyPassword(ctx context.Context, from *Client, id string) error {
 	const op = "copy password"
-	request := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{WithHashes: true}}}
 	// The original is read after the version of this list. So a copy cannot undo a revocation that has reached both clusters.
 	return a.changePassword(ctx, op, func(now *Access) (*lockstepv1.Password, error) {
-		f, err := from.backend.Send(ctx, op, false /* changes */, request)
+		f, err := from.backend.Send(ctx, op, false /* changes */, withHashes())
 		list, err := expect(op, f.GetAcl(), err)
 		if err != nil {
 			return nil, err

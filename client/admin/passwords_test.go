@@ -15,6 +15,7 @@ import (
 	"lockstep/client/clienttest"
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
+	"lockstep/transport/password"
 )
 
 func TestOperatorsManagePasswordsAtTheSameTime(t *testing.T) {
@@ -60,5 +61,43 @@ func TestOperatorsManagePasswordsAtTheSameTime(t *testing.T) {
 		require.ErrorIs(t, err, client.ErrNotPermitted)
 		_, err = admin.New(ci).RevokePassword(ctx, want[0].ID)
 		require.ErrorIs(t, err, client.ErrNotPermitted)
+	})
+}
+
+func TestImportingAPasswordCanBeRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clienttest.Start(t, nodestest.Config{Latency: time.Millisecond, Tune: func(c *nodes.Config) { c.Operators = []string{"operator"} }})
+		defer c.Stop()
+		node, ctx := c.Node(c.Leader()), t.Context()
+		ops, _ := c.Connect(t)
+		text, id := password.New()
+		first, err := admin.New(ops).ImportPassword(ctx, text, "ci", "builds", admin.PasswordLimits{})
+		require.NoError(t, err)
+		time.Sleep(2 * time.Second)
+		first.Expires = time.Unix(1<<32, 0).UTC()
+		again, err := admin.New(ops).ImportPassword(ctx, text, "ci", "", first.PasswordLimits)
+		require.NoError(t, err)
+		assert.Equal(t, first, again, "a later date would undo a revocation of the principal")
+
+		for name, bad := range map[string]struct{ text, principal string }{
+			"another principal": {text, "operator"},
+			"another secret":    {"lockstep_" + id + "_0123456789abcdef0123456789abcdef", "ci"},
+			"a placeholder":     {"lockstep_0123456789ab_00000000000000000000000000000000", "ci"},
+			"words":             {"lockstep_0123456789ab_correct-horse-battery-staple-123", "ci"},
+			"another form":      {"hunter2", "ci"},
+		} {
+			_, err := admin.New(ops).ImportPassword(ctx, bad.text, bad.principal, "", admin.PasswordLimits{})
+			require.ErrorIs(t, err, client.ErrInvalid, name)
+			assert.NotContains(t, err.Error(), bad.text)
+		}
+		ci, _ := c.ConnectAs(t, "ci")
+		_, err = admin.New(ci).ImportPassword(ctx, text, "ci", "", admin.PasswordLimits{})
+		require.ErrorIs(t, err, client.ErrNotPermitted)
+
+		now, err := admin.New(ops).Access(ctx)
+		require.NoError(t, err)
+		assert.Equal(t, []admin.Password{first}, now.Passwords)
+		_, err = node.Authenticate(ctx, "ci", text, "10.9.9.9:1")
+		require.NoError(t, err)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"strings"
 )
 
@@ -31,6 +32,18 @@ func ID(password string) (id string, ok bool) {
 		return "", false
 	}
 	return rest[:idDigits], true
+}
+
+// Valid reports whether a password that somebody else has generated has the form of those of New. It refuses a secret with fewer
+// than six different digits, which is a placeholder: less than one random secret in a trillion is like that.
+func Valid(password string) bool {
+	if _, ok := ID(password); !ok {
+		return false
+	}
+	digits := []byte(password[length-secretDigits:])
+	slices.Sort(digits)
+	digits = slices.Compact(digits)
+	return len(digits) >= 6 && strings.Trim(string(digits), "0123456789abcdef") == ""
 }
 
 // IsID reports whether a string has the form of an ID.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/access"
+	"lockstep/internal/configfile"
 	"lockstep/internal/quote"
 	"lockstep/internal/render"
 	"lockstep/internal/suggest"
@@ -67,7 +69,11 @@ func issuePasswordCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 
 The caller sends it as a bearer credential, or by Basic authentication with the principal as user.
 A principal may have several passwords. To replace one, issue another, and revoke the old one when
-no caller uses it any more.`,
+no caller uses it any more.
+
+With --file, the password comes from that file and is not printed. You can repeat that command: it
+then only replaces the limits. To generate such a file:
+  echo lockstep_$(openssl rand -hex 6)_$(openssl rand -hex 16) > FILE`,
 		Example: `  password=$(lockstep passwords issue ci --expires 90d --from 10.0.0.0/8 --note "build servers")
   curl --cacert ca.pem --user "ci:$password" -d '{"path": "/builds/1"}' \
     https://n1.example.com:7411/lockstep.v1.LeaseService/Acquire`,
@@ -75,10 +81,14 @@ no caller uses it any more.`,
 	}
 	format, limits := render.OutputFlag(cmd), addPasswordFlags(cmd)
 	note := cmd.Flags().String("note", "", "what the password is for, or who has it")
+	file := cmd.Flags().String("file", "", "take the password from this file instead of generating it")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		wanted, err := limits.parse(time.Now())
 		if err != nil {
 			return err
+		}
+		if cmd.Flags().Changed("file") {
+			return importPassword(conn, cmd, out, *format, *file, admin.Password{Principal: args[0], Note: *note, PasswordLimits: wanted})
 		}
 		ctx := cmd.Context()
 		return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
@@ -90,14 +100,12 @@ no caller uses it any more.`,
 			if err != nil {
 				return err
 			}
-			e.step(ctx, func(ctx context.Context, i int, c *client.Client) error {
-				if i == source {
-					return nil
-				}
-				return admin.New(c).CopyPassword(ctx, operator, p.ID)
-			})
+			copyPassword(ctx, e, source, p.ID)
 			result := render.NewPassword(p, list, time.Now())
 			result.Text = text
+			if cli.IsTerminal(out.Stderr) {
+				out.Notef("the password of %s has the ID %s. Save it now: it cannot be shown again.", quote.Arg(p.Principal), p.ID)
+			}
 			adviseOnPassword(out, p, list)
 			return errors.Join(render.WritePassword(out.Stdout, *format, result), e.err())
 		})
@@ -105,12 +113,41 @@ no caller uses it any more.`,
 	return cmd
 }
 
+// importPassword gives all clusters the password in a file.
+func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, format render.Format, file string, p admin.Password) error {
+	data, err := configfile.Read(file)
+	if err != nil {
+		return cli.Usagef("%s: --file: %v", cmd.CommandPath(), err)
+	}
+	text := strings.TrimSpace(string(data))
+	return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
+		source, list := e.first(), lists[e.first()].ACL
+		operator := admin.New(e.clusters[source])
+		ctx, cancel := context.WithTimeout(cmd.Context(), conn.Timeout)
+		defer cancel()
+		imported, err := operator.ImportPassword(ctx, text, p.Principal, p.Note, p.PasswordLimits)
+		if err != nil {
+			return err
+		}
+		copyPassword(cmd.Context(), e, source, imported.ID)
+		adviseOnPassword(out, imported, list)
+		return errors.Join(render.WritePassword(out.Stdout, format, render.NewPassword(imported, list, time.Now())), e.err())
+	})
+}
+
+// copyPassword gives the other clusters a password of the one with the index source.
+func copyPassword(ctx context.Context, e *everywhere, source int, id string) {
+	e.step(ctx, func(ctx context.Context, i int, c *client.Client) error {
+		if i == source {
+			return nil
+		}
+		return admin.New(c).CopyPassword(ctx, admin.New(e.clusters[source]), id)
+	})
+}
+
 // adviseOnPassword warns if a new password grants more or less than the operator may expect.
 func adviseOnPassword(out cli.Output, p admin.Password, list admin.ACL) {
 	who := quote.Arg(p.Principal)
-	if cli.IsTerminal(out.Stderr) {
-		out.Notef("the password of %s has the ID %s. Save it now: it cannot be shown again.", who, p.ID)
-	}
 	switch of := access.List(list).Of(p.Principal); {
 	case access.RevokesPassword(list, p):
 		out.Notef("a revocation of %s has a date in the future, so this password is already revoked. To see it: lockstep acl", who)
