@@ -63,7 +63,7 @@ type Config struct {
 
 	// Operators are the principals that may change members, policies and rights, and take locks away,
 	// while the cluster has no rights. A "*" at the end of a name stands for any further characters.
-	// None means everybody.
+	// None means nobody. DefaultConfig has "*", but lockstepd has no default.
 	Operators []string
 
 	// Shares bounds the connections of each principal's clients to the node, and what else they may use.
@@ -77,6 +77,7 @@ func DefaultConfig() Config {
 	return Config{
 		Config: raftwire.DefaultConfig(), Limits: engine.DefaultLimits(),
 		Batches: propose.DefaultConfig(), Rounds: quorum.DefaultConfig(), Watches: watch.DefaultConfig(),
+		Operators:   []string{"*"},
 		Lengthening: 4,
 		FirstToken:  1,
 		Shares:      share.DefaultLimits(),

@@ -15,15 +15,14 @@ func (n *Node) Operator(principal string) bool {
 	if list := n.server.ACL(); list != nil && len(list.Rules) > 0 {
 		return list.Of(principal).Operator()
 	}
-	return len(n.cfg.Operators) == 0 ||
-		slices.ContainsFunc(n.cfg.Operators, func(pattern string) bool { return rights.Matches(pattern, principal) })
+	return slices.ContainsFunc(n.cfg.Operators, func(pattern string) bool { return rights.Matches(pattern, principal) })
 }
 
 // preferred reports whether a principal may use what is reserved for operators. While everybody is an operator,
 // nobody is preferred.
 func (n *Node) preferred(principal string) bool {
 	list := n.server.ACL()
-	return (list != nil && len(list.Rules) > 0 || len(n.cfg.Operators) > 0) && n.Operator(principal)
+	return (list != nil && len(list.Rules) > 0 || !slices.Contains(n.cfg.Operators, "*")) && n.Operator(principal)
 }
 
 // abilitiesTimeout is how long a member may take to answer an AbilitiesRequest.

@@ -40,6 +40,9 @@ func check(stdout io.Writer, loaded *settings.Loaded) error {
 	}
 	_, err = fmt.Fprintf(stdout, "%s\nThe configuration is valid for the user %s. The certificate of %s is valid until %s.\n",
 		loaded.Explain(), userName(os.Geteuid()), credentials.Principal, credentials.NotAfter.UTC().Format("2006-01-02 15:04 MST"))
+	if len(loaded.Operators) == 0 {
+		fmt.Fprintln(stdout, "Note: the option operators is empty. Unless the cluster has rights, nobody can set them or change members.")
+	}
 	if warning := loaded.Redis.Warning(); warning != "" {
 		fmt.Fprintf(stdout, "Warning: %s.\n", warning)
 	}

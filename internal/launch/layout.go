@@ -147,7 +147,8 @@ func (l Layout) nodeConfig(p *Plan, m Member) []byte {
 		fmt.Fprintf(&b, "  %s: %s\n", other.Node, other.Address)
 	}
 	fmt.Fprintf(&b,
-		"tls:\n  ca: ca.pem\n  certificate: node.pem\n  key: node-key.pem\nadmin:\n  listen: %s\n  pprof: true\n"+
+		"# Everybody is an operator, which suits only development.\noperators: [\"*\"]\n"+
+			"tls:\n  ca: ca.pem\n  certificate: node.pem\n  key: node-key.pem\nadmin:\n  listen: %s\n  pprof: true\n"+
 			"form:\n  after: 0s\n  first-token: 1\n", m.Admin)
 	return []byte(b.String())
 }

@@ -33,12 +33,12 @@ func WriteAccess(w io.Writer, f Format, a Access) error {
 		return Document(w, f, a)
 	}
 	if len(a.Rules)+len(a.Quotas)+len(a.Revoked) == 0 && a.Operator {
-		return emptyResult("There are no rules, so every client may do everything. To get started:\n  lockstep acl allow --help\n")
+		return emptyResult("There are no rules, so every client may use every lock. To get started:\n  lockstep acl allow --help\n")
 	}
 	var p page
 	switch {
 	case len(a.Rules) == 0 && a.Operator:
-		p.WriteString("There are no rules, so every client may do everything.\n")
+		p.WriteString("There are no rules, so every client may use every lock.\n")
 	case len(a.Rules) == 0:
 		p.printf("%s has no rights in this cluster. Ask an operator for them.\n", a.Principal)
 	default:

@@ -55,7 +55,8 @@ func aclCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short:      "Show or change which clients may do what",
 		Long: `Shows which principals have which rights. A principal is the name in a client's certificate.
 
-Without rules, every client may do everything. Once a rule exists, clients may do only what a
+Without rules, every client may use every lock, and the option operators of the nodes says who may
+set the first rule. Once a rule exists, clients may do only what a
 rule allows, at its path and everywhere below. Anything that a client may not read is hidden from
 it. If you are not an operator, you see only the rules that apply to you.`,
 		Example: `  lockstep acl allow ops / admin          # the first rule: who is an operator
@@ -255,7 +256,7 @@ func loadACLCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 version, it must match the current one, so that concurrent changes are not lost. Passwords are not
 affected.
 
-A file without rules lets every client do everything again, and needs --yes. So does a file without
+A file without rules opens every lock to every client again, and needs --yes. So does a file without
 a revocation that the cluster has, because it accepts these certificates again.` + lossHelp,
 		Example: `  lockstep acl -o yaml > rights.yaml
   lockstep acl load rights.yaml --dry-run
@@ -308,10 +309,11 @@ func checkRulePath(cmd *cobra.Command, path string) error {
 func accessAsOperator(ctx context.Context, c *client.Client, op string, options ...client.ReadOption) (*admin.Access, error) {
 	now, err := admin.New(c).Access(ctx, options...)
 	if err == nil && !now.Operator {
-		return nil, &client.Error{
-			Op: op, Err: client.ErrNotPermitted, Reason: client.ReasonForbidden,
-			Detail: fmt.Sprintf("%q is not an operator of this cluster", now.Principal),
+		detail := fmt.Sprintf("%q is not an operator of this cluster", now.Principal)
+		if len(now.Rules) == 0 {
+			detail += "; until a cluster has rights, the option operators of its nodes names them"
 		}
+		return nil, &client.Error{Op: op, Err: client.ErrNotPermitted, Reason: client.ReasonForbidden, Detail: detail}
 	}
 	return now, err
 }

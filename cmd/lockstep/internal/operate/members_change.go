@@ -60,7 +60,7 @@ example in another region. "lockstep members promote" gives it a vote later.` + 
 func startInstructions(c *client.Client, node, address string) string {
 	return fmt.Sprintf(`Start it on an empty data directory, without --members:
   lockstepd serve --node %[1]s --cluster %[2]s --listen %[3]s --data DIR \
-    --tls-ca ca.pem --tls-certificate node.pem --tls-key node-key.pem
+    --tls-ca ca.pem --tls-certificate node.pem --tls-key node-key.pem --operators NAMES
 To issue its certificate, see "lockstepd certs node --help".`, node, c.Cluster(), address)
 }
 
