@@ -82,8 +82,8 @@ func WithBreakerTimeout(d time.Duration) Option {
 // load balancer, an ingress or a tunnel. It applies to one cluster: the configuration file says how to reach others of its federation.
 func WithOnlyEndpoints() Option { return func(o *openOptions) { o.onlyEndpoints = true } }
 
-// WithServerName sets the name that the client asks for in TLS (SNI), for an ingress that routes by it. The ingress must pass TLS
-// through: the client accepts only the certificates of nodes.
+// WithServerName sets the name that the client asks for in TLS (SNI). The certificates of the nodes must have it, and a wildcard
+// does not count. Use it if the nodes have the option tls.server-name, or for an ingress that routes by name and passes TLS through.
 func WithServerName(name string) Option { return func(o *openOptions) { o.serverName = name } }
 
 // WithTLS sets the CA certificate of the cluster, and the certificate and key of this client,

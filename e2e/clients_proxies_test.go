@@ -85,7 +85,11 @@ func clientsWorkBehindProxies(t *testing.T, all []installedClient) {
 // The proxy passes TLS through to the followers, and only for one name. The client must not go to the leader.
 func TestGoClientStaysBehindAnIngress(t *testing.T) {
 	testenv.Slow(t, "needs HAProxy")
-	c := harness.StartCluster(t, harness.Options{})
+	c := harness.StartCluster(t, harness.Options{Before: func(c *harness.Cluster) {
+		for _, n := range c.Nodes {
+			clientScript(t, c.Layout().NodeDir(n.Name), "lockstepd certs renew . --host locks.example.com --authority "+c.Layout().PKI())
+		}
+	}})
 	leader := c.WaitLeader(t)
 	followers := c.Followers(leader)
 	address := startProxy(t, c, t.TempDir(), "haproxy", `listen ingress

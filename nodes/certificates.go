@@ -7,6 +7,7 @@ import (
 
 	"lockstep/engine/rights"
 	"lockstep/nodes/audit"
+	"lockstep/nodes/serve"
 	"lockstep/transport"
 )
 
@@ -47,7 +48,7 @@ func (n *Node) WouldCutOff(ctx context.Context, list *rights.List) string {
 		if used.Serial == "" {
 			continue
 		}
-		if _, revoked := list.Revokes(used.Principal, used.Serial, used.Issued.Unix()); revoked {
+		if _, revoked := serve.Revocation(list, used); revoked {
 			return fmt.Sprintf("%s uses a certificate that this revokes, and would be cut off: "+
 				"first give it a new one, with `lockstepd certs renew`, or confirm that you want this", m.Node)
 		}

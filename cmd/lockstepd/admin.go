@@ -41,6 +41,7 @@ func adminConfig(s *settings.Settings, identity *renewal.Reloader, logger *slog.
 	}
 	if s.Admin.TLS() {
 		cfg.TLS = adminserver.TLS(identity.Current, own)
+		cfg.Access.Identify = identity.Current().Identify // a renewal does not change the naming
 	} else {
 		cfg.Access.Everybody = s.Admin.Token == ""
 	}

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -79,6 +81,9 @@ func certsNode(stdout io.Writer) *cobra.Command {
 			if err := settings.CheckID(args[0]); err != nil {
 				return usagef("certs node: %w", err)
 			}
+			if err := checkHosts(hosts); err != nil {
+				return usagef("certs node: %w", err)
+			}
 			a, err := pki.Authority(authority)
 			if err != nil {
 				return certError(err)
@@ -93,6 +98,16 @@ func certsNode(stdout io.Writer) *cobra.Command {
 	leafFlags(cmd, &authority, &dir, &valid)
 	cmd.Flags().StringSliceVar(&hosts, "host", nil, "comma-separated host names and addresses of the node")
 	return cmd
+}
+
+// checkHosts returns an error for the first value of --host that no client could ask for.
+func checkHosts(hosts []string) error {
+	for _, host := range hosts {
+		if net.ParseIP(host) == nil && certs.CheckDNSName(strings.ToLower(strings.TrimPrefix(host, "*."))) != nil {
+			return fmt.Errorf("--host %q: want a DNS name or an IP address, without a port", host)
+		}
+	}
+	return nil
 }
 
 func certsClient(stdout io.Writer) *cobra.Command {

@@ -17,6 +17,7 @@ import (
 
 func certsRenew(stdout io.Writer) *cobra.Command {
 	var authority string
+	var hosts []string
 	var valid time.Duration
 	cmd := &cobra.Command{
 		Use:   "renew DIR...",
@@ -25,16 +26,20 @@ func certsRenew(stdout io.Writer) *cobra.Command {
 ca.pem with the authority's copy. It does not need the old keys. It is safe to repeat the command.
 
 Copy the files to their machines afterwards. Nodes and clients notice them without a restart.`,
-		Example: "  lockstepd certs renew n1 n2 n3 client --authority pki",
-		Args:    rangeArgs(1, math.MaxInt, "DIR"),
+		Example: `  lockstepd certs renew n1 n2 n3 client --authority pki
+  lockstepd certs renew n1 n2 n3 --authority pki --host locks.example.com`,
+		Args: rangeArgs(1, math.MaxInt, "DIR"),
 		RunE: func(_ *cobra.Command, args []string) error {
+			if err := checkHosts(hosts); err != nil {
+				return usagef("certs renew: %w", err)
+			}
 			a, err := pki.Authority(authority)
 			if err != nil {
 				return certError(err)
 			}
 			var errs []error
 			for _, dir := range args {
-				renewed, err := pki.Renew(a, dir, certs.Validity{Now: time.Now(), For: valid})
+				renewed, err := pki.Renew(a, dir, certs.Validity{Now: time.Now(), For: valid}, hosts...)
 				errs = append(errs, err)
 				for _, r := range renewed {
 					fmt.Fprintf(stdout, "%s: renewed the certificate of %s. Authority %s issued it, and it is valid until %s.\n",
@@ -49,5 +54,6 @@ Copy the files to their machines afterwards. Nodes and clients notice them witho
 	}
 	cmd.Flags().StringVar(&authority, "authority", "pki", "directory of the certificate authority")
 	cmd.Flags().DurationVar(&valid, "valid", pki.LeafValidity, "validity of the certificates")
+	cmd.Flags().StringSliceVar(&hosts, "host", nil, "comma-separated host names and addresses to add to the certificates of nodes")
 	return cmd
 }

@@ -41,27 +41,23 @@ func readCredentials(s *settings.Settings) (files renewal.Files, err error) {
 	return files, nil
 }
 
-// loadCredentials refuses a certificate of another node, one that is not valid now, and a key that others
+// loadCredentials refuses a certificate of another node, one that peers would refuse now, and a key that others
 // can read.
 func loadCredentials(s *settings.Settings, files renewal.Files) (*certs.Credentials, error) {
-	c, err := s.TLS.Load(files)
-	if errors.Is(err, certs.ErrUnknownAuthority) {
+	c, err := s.TLS.Load(files, s.Node)
+	if err == nil {
+		err = c.Check()
+	}
+	switch {
+	case errors.Is(err, certs.ErrUnknownAuthority):
 		return nil, coded(exits.Config, "certificates: %w; if the authority is being replaced, tls.ca needs the new ca.pem first", err)
-	}
-	if err != nil {
-		return nil, coded(exits.Config, "certificates: %w", err)
-	}
-	if c.Node != s.Node {
-		who := "a client, " + c.Principal
-		if c.Node != "" {
-			who = "node " + c.Node
-		}
+	case errors.Is(err, certs.ErrKind):
 		return nil, coded(exits.Config,
-			"tls.certificate: %s belongs to %s, but this is node %s: fix the option node, or issue one with `lockstepd certs node %s`",
-			s.TLS.Certificate, who, s.Node, s.Node)
-	}
-	if err := c.Check(); err != nil {
+			"tls.certificate: %w; check the option node, issue one with `lockstepd certs node %s`, or see docs/certificates.md", err, s.Node)
+	case errors.Is(err, certs.ErrExpired):
 		return nil, coded(exits.Config, "tls.certificate: %w; to renew it: `lockstepd certs renew`", err)
+	case err != nil:
+		return nil, coded(exits.Config, "certificates: %w", err)
 	}
 	if err := checkKeyPermissions(s.TLS.Key); err != nil {
 		return nil, err

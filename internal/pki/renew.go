@@ -26,8 +26,8 @@ type Renewed struct {
 
 // Renew replaces the certificates of a node and of a client in dir, each by one with the same names and a
 // new key, and the certificates of the authorities. It needs only the old certificates, not their keys. It
-// may be repeated, also after it was interrupted.
-func Renew(a *certs.Authority, dir string, validity certs.Validity) ([]Renewed, error) {
+// may be repeated, also after it was interrupted. The certificate of a node also gets the names and addresses in hosts.
+func Renew(a *certs.Authority, dir string, validity certs.Validity, hosts ...string) ([]Renewed, error) {
 	var all []Renewed
 	for _, names := range []files{{NodeFile, NodeKeyFile}, {ClientFile, ClientKeyFile}} {
 		path := filepath.Join(dir, names.cert)
@@ -41,7 +41,7 @@ func Renew(a *certs.Authority, dir string, validity certs.Validity) ([]Renewed, 
 		if err := saveBundle(dir, a); err != nil {
 			return all, err
 		}
-		pair, err := reissue(a, old, validity)
+		pair, err := reissue(a, old, hosts, validity)
 		if err != nil {
 			return all, fmt.Errorf("%s: %w", path, err)
 		}
@@ -66,7 +66,7 @@ func Renew(a *certs.Authority, dir string, validity certs.Validity) ([]Renewed, 
 }
 
 // reissue issues a certificate with the names of an old one.
-func reissue(a *certs.Authority, old *x509.Certificate, validity certs.Validity) (certs.Pair, error) {
+func reissue(a *certs.Authority, old *x509.Certificate, added []string, validity certs.Validity) (certs.Pair, error) {
 	principal, node, err := certs.Identity(old)
 	if err != nil {
 		return certs.Pair{}, err
@@ -74,11 +74,11 @@ func reissue(a *certs.Authority, old *x509.Certificate, validity certs.Validity)
 	if node == "" {
 		return a.IssueClient(principal, validity)
 	}
-	hosts := slices.DeleteFunc(slices.Clone(old.DNSNames), func(name string) bool { return name == certs.NodeServerName })
+	hosts := slices.Clone(old.DNSNames)
 	for _, ip := range old.IPAddresses {
 		hosts = append(hosts, ip.String())
 	}
-	return a.IssueNode(node, hosts, validity)
+	return a.IssueNode(node, append(hosts, added...), validity)
 }
 
 // Certificate reads the certificate of a node or a client from its file.

@@ -78,7 +78,8 @@ func stateless(folder string, value ast.Expr) bool {
 		return folder == "transport/tcp" && types.ExprString(value.Type) == "sync.Pool" // byte buffers
 	case *ast.CallExpr:
 		callee := types.ExprString(value.Fun)
-		return callee == "[]byte" || folder == "transport/quic" && callee == "sync.OnceFunc" // turns off a warning of quic-go
+		constant := callee == "[]byte" || callee == "regexp.MustCompile"
+		return constant || folder == "transport/quic" && callee == "sync.OnceFunc" // turns off a warning of quic-go
 	}
 	return false
 }

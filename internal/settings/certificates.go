@@ -2,6 +2,7 @@ package settings
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"lockstep/internal/configfile"
@@ -23,7 +24,45 @@ func (t TLS) Read() (files renewal.Files, err error) {
 	return files, nil
 }
 
-// Load parses what Read has returned.
-func (t TLS) Load(files renewal.Files) (*certs.Credentials, error) {
-	return certs.Load(files.CA, certs.Pair{Cert: files.Cert, Key: files.Key, File: t.Certificate, KeyFile: t.Key, CAFile: t.CA}, time.Now)
+// Load parses what Read has returned, for the node with an ID.
+func (t TLS) Load(files renewal.Files, node string) (*certs.Credentials, error) {
+	own := certs.Pair{Cert: files.Cert, Key: files.Key, File: t.Certificate, KeyFile: t.Key, CAFile: t.CA}
+	return certs.LoadNode(files.CA, own, time.Now, t.Naming, node)
 }
+
+func (c *checker) naming() {
+	naming := c.loaded.TLS.Naming
+	c.check("tls.nodes", len(naming.Nodes) > 0, "is empty: set a pattern such as dns:*.locks.example.com")
+	for _, pattern := range naming.Nodes {
+		c.verdict("tls.nodes", pattern.CheckForNodes())
+	}
+	c.check("tls.clients", len(naming.Clients) > 0, "is empty: set a pattern such as cn:*")
+	for _, pattern := range naming.Clients {
+		c.verdict("tls.clients", pattern.Check())
+	}
+	c.verdict("tls.server-name", certs.CheckDNSName(naming.ServerName))
+}
+
+// patterns is a list of patterns for the names in certificates.
+type patterns []certs.Pattern
+
+func (v *patterns) Set(s string) error {
+	*v = nil
+	if s == "" {
+		return nil
+	}
+	for part := range strings.SplitSeq(s, ",") {
+		*v = append(*v, certs.Pattern(strings.TrimSpace(part)))
+	}
+	return nil
+}
+
+func (v *patterns) String() string {
+	var texts []string
+	for _, pattern := range *v {
+		texts = append(texts, string(pattern))
+	}
+	return strings.Join(texts, ",")
+}
+
+func (v *patterns) Type() string { return "pattern,..." }

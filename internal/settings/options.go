@@ -22,10 +22,17 @@ func options(s *Settings) *pflag.FlagSet {
 	f.Var((*members)(&s.Members), "members", "nodes and addresses of a new cluster, identical on all nodes; "+
 		"used only while the data directory is empty; leave it empty to join an existing cluster")
 	f.Var((*principals)(&s.Operators), "operators", "clients that may change members, "+
-		"policies and rights while the cluster has no rights, such as ops-*; empty: everybody; see \"lockstep acl\"")
+		"policies and rights while the cluster has no rights, such as ops-*; empty: nobody; see \"lockstep acl\"")
 	f.StringVar(&s.TLS.CA, "tls-ca", s.TLS.CA, "PEM file with the certificates of the cluster's authorities")
-	f.StringVar(&s.TLS.Certificate, "tls-certificate", s.TLS.Certificate, "PEM file of this node's certificate")
+	f.StringVar(&s.TLS.Certificate, "tls-certificate", s.TLS.Certificate,
+		"PEM file of this node's certificate, followed by its issuing authorities")
 	f.StringVar(&s.TLS.Key, "tls-key", s.TLS.Key, "PEM file of this node's private key")
+	f.Var((*patterns)(&s.TLS.Nodes), "tls-nodes",
+		"names that make a certificate a node's, as cn:NAME, dns:NAME or spiffe://ID, with a * for the node's ID; see docs/certificates.md")
+	f.Var((*patterns)(&s.TLS.Clients), "tls-clients",
+		"names that make a certificate a client's, in the same forms; the first name that matches is the principal")
+	f.StringVar(&s.TLS.ServerName, "tls-server-name", s.TLS.ServerName,
+		"DNS name in the certificates of all nodes; if you change it, set server-name for clients, too")
 	f.Var((*principals)(&s.HTTP.Origins), "http-origins",
 		"web pages that may use the HTTP API from a browser, such as https://tools.example.com; empty: none")
 	f.Var((*networks)(&s.Proxy.From), "proxy-from",

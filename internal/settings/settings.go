@@ -12,6 +12,7 @@ import (
 	"lockstep/nodes/disk"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/transport"
+	"lockstep/transport/certs"
 )
 
 // Settings is the configuration of one node. options.go documents every field.
@@ -58,9 +59,10 @@ type Settings struct {
 	Stop struct{ Timeout time.Duration }
 }
 
-// TLS has the paths of the PEM files for mutual authentication.
+// TLS has the paths of the PEM files for mutual authentication, and says how certificates name their holders.
 type TLS struct {
 	CA, Certificate, Key string
+	certs.Naming
 }
 
 // Admin configures the HTTP server for health, status, metrics and profiles.
@@ -101,6 +103,7 @@ func Default() Settings {
 	node, files := nodes.DefaultConfig(), disk.DefaultConfig()
 	s := Settings{Cluster: "lockstep", Listen: "127.0.0.1:7411", Admin: Admin{Listen: "127.0.0.1:7421"}, Raft: node.Config}
 	s.Transport, s.Redis.Databases = transport.Auto, 16
+	s.TLS.Naming = certs.DefaultNaming()
 	s.Alerts.Ignore = []string{"/elections", "/rates"}
 	s.Log.Level, s.Log.Format = slog.LevelInfo, FormatText
 	s.Audit.Size, s.Audit.Keep = 256<<20, 90*24*time.Hour

@@ -73,7 +73,7 @@ func TestReadsListsOfNames(t *testing.T) {
 	}
 	l, err := load(t, "operators: \"\"\n")
 	require.NoError(t, err)
-	assert.Empty(t, l.Operators, "everybody")
+	assert.Empty(t, l.Operators, "nobody")
 }
 
 // Each bad file says which key, in which line, and what to do.

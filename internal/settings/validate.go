@@ -74,6 +74,7 @@ func (l *Loaded) Validate() error {
 	c.names()
 	c.addresses()
 	c.files()
+	c.naming()
 	c.raft()
 	c.redis()
 	for _, text := range l.HTTP.Origins {

@@ -71,7 +71,7 @@ func (s *Server) Revoked(peer transport.Peer) string {
 	if list == nil {
 		return ""
 	}
-	by, revoked := list.Revokes(peer.Principal, peer.Serial, peer.Issued.Unix())
+	by, revoked := Revocation(list, peer)
 	next := "ask an operator for a new one"
 	if peer.Node != "" {
 		next = "give the node a new one, with `lockstepd certs renew`"
@@ -85,6 +85,16 @@ func (s *Server) Revoked(peer transport.Peer) string {
 		return fmt.Sprintf("certificates of %q issued before %s are revoked: %s",
 			peer.Principal, time.Unix(by.Before, 0).UTC().Format(time.RFC3339), next)
 	}
+}
+
+// Revocation returns the entry that revokes the certificate of a peer, if there is one. The holder of a certificate that nodes
+// share chooses its own ID. So "node/*" applies to all IDs, also to those of future members.
+func Revocation(list *rights.List, peer transport.Peer) (by rights.Revoked, revoked bool) {
+	by, revoked = list.Revokes(peer.Principal, peer.Serial, peer.Issued.Unix())
+	if revoked || peer.Node == "" {
+		return by, revoked
+	}
+	return list.Revokes("node/*", peer.Serial, peer.Issued.Unix())
 }
 
 // knownRights caches what one access control list says about a client. revoked is why its credentials are revoked, or "".
@@ -155,6 +165,9 @@ func (q *request) checkAccess() *engine.Refused {
 		if q.operator() {
 			return nil
 		}
+	}
+	if list := q.server.ACL(); list == nil || len(list.Rules) == 0 {
+		return forbid("%q is not an operator of this cluster: ask one, or add it to the option operators of all nodes", q.Principal())
 	}
 	return forbid("%q is not an operator of this cluster: ask one, or use an operator's certificate", q.Principal())
 }

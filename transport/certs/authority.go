@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"math/big"
 	"net"
+	"slices"
 	"time"
 )
 
@@ -55,7 +56,7 @@ func NewAuthority(cluster string, validity Validity) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	template, err := newTemplate(cluster+" authority", validity)
+	template, err := newTemplate(cluster+authoritySuffix, validity)
 	if err != nil {
 		return nil, err
 	}
@@ -124,10 +125,11 @@ func (a *Authority) IssueNode(id string, hosts []string, validity Validity) (Pai
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	template.DNSNames = []string{NodeServerName}
 	for _, host := range hosts {
-		if ip := net.ParseIP(host); ip != nil {
-			template.IPAddresses = append(template.IPAddresses, ip)
-		} else {
+		switch ip := net.ParseIP(host); {
+		case ip == nil && !slices.Contains(template.DNSNames, host):
 			template.DNSNames = append(template.DNSNames, host)
+		case ip != nil && !slices.ContainsFunc(template.IPAddresses, ip.Equal):
+			template.IPAddresses = append(template.IPAddresses, ip)
 		}
 	}
 	return a.issue(template)

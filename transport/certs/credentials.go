@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -15,21 +16,26 @@ import (
 // A renewal creates new ones.
 type Credentials struct {
 	certificate tls.Certificate
+	// shown has the parsed chain of certificate. claiming adds the node's claim to it, and is nil if the common name says enough.
+	shown       []*x509.Certificate
+	claiming    *tls.Certificate
+	naming      Naming
 	authorities []*x509.Certificate
 	roots       *x509.CertPool
 	wall        func() time.Time
 	resetKey    [sha256.Size]byte
 	file        string
 
-	// Principal and Node are the names in the certificate. Node is "" for a client.
+	// Principal and Node are the names in the certificate. Node is "" for a client. Nodes with another Naming may
+	// take another of a client's names as its principal.
 	Principal, Node string
 	// Serial is the serial number of the certificate in hexadecimal digits.
 	Serial string
-	// Issued is when the certificate was issued, and NotAfter when it expires.
+	// Issued is when the certificate was issued, and NotAfter when it or an issuing authority expires.
 	Issued, NotAfter time.Time
-	// Issuer is the ID of the authority that issued the certificate.
+	// Issuer is the ID of the trusted authority from which the certificate descends.
 	Issuer string
-	// ServerName, if not empty, is the name that ClientTLS asks for, so that a proxy can route by it. The peer must still be a node.
+	// ServerName, if not empty, is the name that ClientTLS asks for, instead of that of the Naming. The peer's certificate must have it.
 	// It must be set before the first use.
 	ServerName string
 }
@@ -44,14 +50,55 @@ type AuthorityInfo struct {
 	NotAfter time.Time
 }
 
-// Load reads the certificates of the trusted authorities and the process's own pair, which one of
-// them must have issued. Every handshake checks expiry against wall.
+// Load reads the certificates of the trusted authorities and the process's own pair, which must descend from one of them. Its
+// issuing authorities follow the pair's certificate. Every handshake checks expiry against wall. Peers are named by DefaultNaming.
 func Load(bundle []byte, own Pair, wall func() time.Time) (*Credentials, error) {
+	c, err := load(bundle, own, wall, DefaultNaming())
+	if err != nil {
+		return nil, err
+	}
+	anyName := DefaultNaming()
+	anyName.Clients = append(anyName.Clients, dnsName+"*") // a client does not know which names the nodes accept
+	c.Principal, c.Node, err = anyName.identify(c.certificate.Leaf, "" /* claimed */)
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// LoadNode is like Load for the node with an ID. It returns an ErrKind if nodes with this naming would not accept it as that node.
+func LoadNode(bundle []byte, own Pair, wall func() time.Time, naming Naming, node string) (*Credentials, error) {
+	if !isNodeID(node) {
+		return nil, fmt.Errorf("%w: %q is not a node ID", ErrName, node)
+	}
+	c, err := load(bundle, own, wall, naming)
+	if err != nil {
+		return nil, err
+	}
+	leaf := c.certificate.Leaf
+	c.Principal, c.Node, err = naming.identify(leaf, node)
+	if err := cmp.Or(err, checkUsable(leaf)); err != nil {
+		return nil, fmt.Errorf("%s: %w", cmp.Or(own.File, "certificate"), err)
+	}
+	if nodeInCommonName(leaf) == node && slices.Equal(naming.nodesIn(namesOf(leaf)), []string{node}) {
+		return c, nil
+	}
+	// With the same reset key, one node would tell anybody how to end the connections of another (RFC 9000, section 21.11).
+	c.resetKey = derive(c.resetKey[:], node)
+	c.claiming, err = withClaim(c.certificate, node)
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// load returns credentials without Principal and Node.
+func load(bundle []byte, own Pair, wall func() time.Time, naming Naming) (*Credentials, error) {
 	authorities, err := ParseBundle(bundle)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", cmp.Or(own.CAFile, "authorities"), err)
 	}
-	leaf, err := ParseCertificate(own.Cert)
+	shown, err := parseChain(own.Cert)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", cmp.Or(own.File, "certificate"), err)
 	}
@@ -59,34 +106,44 @@ func Load(bundle []byte, own Pair, wall func() time.Time) (*Credentials, error) 
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", cmp.Or(own.KeyFile, "key"), err)
 	}
+	leaf := shown[0]
 	if !belongs(key, leaf) {
 		return nil, fmt.Errorf("%w: %s is not the key of %s", ErrKey, cmp.Or(own.KeyFile, "this"), described(own.File, leaf))
 	}
 	c := &Credentials{
-		certificate: tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: key, Leaf: leaf},
+		certificate: tls.Certificate{PrivateKey: key, Leaf: leaf}, shown: shown, naming: naming,
 		authorities: authorities, roots: x509.NewCertPool(), wall: wall,
 		Serial: leaf.SerialNumber.Text(16), Issued: Issued(leaf), NotAfter: leaf.NotAfter, file: own.File,
 	}
 	for _, a := range authorities {
 		c.roots.AddCert(a)
 	}
-	c.Principal, c.Node, err = Identity(leaf)
-	if err != nil {
-		return nil, err
+	signed := c.chainOf(shown)
+	if signed == nil {
+		return nil, fmt.Errorf("%w: %s; %s has only %s; the certificates of issuing authorities must follow in the certificate's file",
+			ErrUnknownAuthority, c, cmp.Or(own.CAFile, "the bundle"), c.trusted())
 	}
-	issuer := c.issuerOf(leaf)
-	if issuer == nil {
-		return nil, fmt.Errorf("%w: %s; %s has only %s", ErrUnknownAuthority, c, cmp.Or(own.CAFile, "the bundle"), c.trusted())
+	c.Issuer = AuthorityID(signed.root())
+	for _, cert := range signed[:len(signed)-1] {
+		if cert.NotAfter.Before(c.NotAfter) {
+			c.NotAfter = cert.NotAfter
+		}
 	}
-	c.Issuer = AuthorityID(issuer)
+	for _, cert := range shown {
+		c.certificate.Certificate = append(c.certificate.Certificate, cert.Raw)
+	}
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return nil, fmt.Errorf("%w: private key: %w", ErrPEM, err)
 	}
-	mac := hmac.New(sha256.New, keyDER)
-	mac.Write([]byte("lockstep stateless reset"))
-	mac.Sum(c.resetKey[:0])
+	c.resetKey = derive(keyDER, "lockstep stateless reset")
 	return c, nil
+}
+
+func derive(secret []byte, purpose string) [sha256.Size]byte {
+	mac := hmac.New(sha256.New, secret)
+	mac.Write([]byte(purpose))
+	return [sha256.Size]byte(mac.Sum(nil))
 }
 
 // ResetKey returns a secret that stays the same after a restart with the same private key. A
@@ -105,10 +162,14 @@ func (c *Credentials) Authorities() []AuthorityInfo {
 // String names the certificate, its file, its issuer and its validity.
 func (c *Credentials) String() string { return described(c.file, c.certificate.Leaf) }
 
-// Check returns an ErrExpired if the process's own certificate, or that of its authority, is not valid now.
+// Check returns the error with which a peer that trusts the same authorities would refuse the process's own certificate now,
+// such as ErrExpired.
 func (c *Credentials) Check() error {
-	leaf := c.certificate.Leaf
-	return c.expired(c.file, leaf, c.issuerOf(leaf))
+	_, err := c.verify(c.file, c.shown, x509.ExtKeyUsageClientAuth)
+	if err == nil && c.Node != "" {
+		_, err = c.verify(c.file, c.shown, x509.ExtKeyUsageServerAuth)
+	}
+	return err
 }
 
 // Refused returns the error for a peer that did not accept this certificate. why is one of this package's
@@ -150,6 +211,12 @@ func (c *Credentials) ServerTLS(protocol string, refused func(error)) *tls.Confi
 func (c *Credentials) UnverifiedServerTLS(protocol string) *tls.Config {
 	cfg := c.base(protocol)
 	cfg.ClientAuth = tls.RequireAnyClientCert
+	if c.claiming != nil {
+		cfg.Certificates = nil
+		cfg.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+			return c.chainFor(hello.SupportedProtos...), nil
+		}
+	}
 	return cfg
 }
 
@@ -160,18 +227,25 @@ func (c *Credentials) Roots() *x509.CertPool { return c.roots.Clone() }
 // trusted authorities. A handshake with any other peer fails with one of this package's errors.
 func (c *Credentials) ClientTLS(protocol string) *tls.Config {
 	cfg := c.base(protocol)
-	cfg.ServerName = cmp.Or(c.ServerName, NodeServerName)
+	name := cmp.Or(c.ServerName, c.naming.ServerName)
+	cfg.ServerName = name
 	// VerifyConnection does the verification, so that its errors are this package's errors. Without
 	// this setting, crypto/tls would do the same verification first.
 	cfg.InsecureSkipVerify = true
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
-		_, err := c.verify(state.PeerCertificates, x509.ExtKeyUsageServerAuth, NodeServerName)
+		if _, err := c.verify("" /* file */, state.PeerCertificates, x509.ExtKeyUsageServerAuth); err != nil {
+			return err
+		}
+		if err := checkServerName(state.PeerCertificates[0], name); err != nil || c.Node == "" {
+			return err
+		}
+		_, _, err := c.IdentifyServer(state.PeerCertificates)
 		return err
 	}
 	// The client shows its certificate no matter which authorities the server names. A server of
 	// another cluster then rejects the certificate as foreign, not as missing.
 	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		return &c.certificate, nil
+		return c.chainFor(protocol), nil
 	}
 	return cfg
 }

@@ -12,7 +12,10 @@
 // was dialed. A node may therefore move, and a cluster can run on loopback. Every node's
 // certificate contains the DNS name NodeServerName, which dialers ask for.
 //
-// Keys are ECDSA on P-256. Ed25519 is slightly faster where both have assembly code:
+// An organisation's own authorities may take the place of the cluster's. Their certificates may come with issuing authorities, and
+// Naming says which of them are nodes and clients.
+//
+// New keys are ECDSA on P-256. Ed25519 is slightly faster where both have assembly code:
 // BenchmarkHandshake takes 0.8 ms instead of 1.0 ms for a whole mutual handshake over loopback.
 // This matters little for long-lived connections, and every hardware key store, FIPS profile and
 // browser accepts P-256.

@@ -1,9 +1,10 @@
 package certs
 
 import (
+	"cmp"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -11,44 +12,70 @@ import (
 )
 
 const (
-	// NodeServerName is the DNS name in every node's certificate.
+	// NodeServerName is the DNS name in every node's certificate, unless Naming has another one.
 	NodeServerName = "node.lockstep.internal"
 	// MaxName is the maximum length of a principal, node ID or cluster name in bytes. X.509 limits
 	// a common name to 64 characters.
 	MaxName = 59
 
-	nodePrefix = "node/"
+	nodePrefix      = "node/"
+	authoritySuffix = " authority"
 )
 
-// Identity returns the principal that a certificate names and, for a node's certificate, the node
+// Identity returns the principal that a certificate names by DefaultNaming and, for a node's certificate, the node
 // ID. It does not verify the certificate: see Credentials.
 func Identity(cert *x509.Certificate) (principal, node string, err error) {
-	name := cert.Subject.CommonName
-	id, claimsNode := strings.CutPrefix(name, nodePrefix)
-	switch {
-	case !claimsNode:
-		if err := CheckPrincipal(name); err != nil {
-			return "", "", fmt.Errorf("%w: %w", ErrNoIdentity, err)
-		}
-		return name, "", nil
-	case checkName("node id", id) != nil:
-		return "", "", fmt.Errorf("%w: %w", ErrNoIdentity, checkName("node id", id))
-	case !slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth):
-		return "", "", fmt.Errorf("%w: %q is a node name in a client certificate", ErrKind, name)
-	}
-	return name, id, nil
+	return DefaultNaming().identify(cert, "" /* claimed */)
 }
 
-// Issued returns the time at which Authority issued a certificate. For certificates of other authorities
-// it may be some minutes late, because they do not all backdate them.
-func Issued(cert *x509.Certificate) time.Time { return cert.NotBefore.Add(backdate) }
+// Identify returns the principal of a peer whose certificates were verified and, if it is a node, its ID.
+func (c *Credentials) Identify(shown []*x509.Certificate) (principal, node string, err error) {
+	if len(shown) == 0 {
+		return "", "", ErrNoCertificate
+	}
+	return c.naming.identify(shown[0], claimIn(shown))
+}
 
-// CheckPrincipal returns an error that wraps ErrName if no client can have this name.
+// IdentifyServer is like Identify for a peer that ClientTLS has accepted. It returns an ErrKind unless that is a node.
+func (c *Credentials) IdentifyServer(shown []*x509.Certificate) (principal, node string, err error) {
+	if len(shown) == 0 {
+		return "", "", ErrNoCertificate
+	}
+	node = cmp.Or(claimIn(shown), nodeInCommonName(shown[0]))
+	switch {
+	case node == "":
+		return "", "", fmt.Errorf("%w: %s is not a node certificate", ErrKind, describe(shown[0]))
+	case c.Node == "": // a client has checked the server name, and trusts all nodes alike
+		return nodePrefix + node, node, nil
+	}
+	return c.naming.identify(shown[0], node)
+}
+
+// Issued returns the time at which a certificate was issued. For those of other authorities than Authority, it is the start
+// of their validity. That may be early, but is not late: a revocation must cover a certificate that is a minute old.
+func Issued(cert *x509.Certificate) time.Time {
+	if builtIn(cert.Issuer) {
+		return cert.NotBefore.Add(backdate)
+	}
+	return cert.NotBefore
+}
+
+// builtIn reports whether an authority has the kind of name that NewAuthority gives.
+func builtIn(authority pkix.Name) bool {
+	return len(authority.Organization) == 1 && authority.CommonName == authority.Organization[0]+authoritySuffix
+}
+
+// CheckPrincipal returns an error that wraps ErrName if Authority gives no client this name.
 func CheckPrincipal(name string) error {
-	if strings.HasPrefix(name, nodePrefix) {
-		return fmt.Errorf("%w: principal %q: names beginning with %q are reserved for nodes", ErrName, name, nodePrefix)
+	if reserved(name) {
+		return fmt.Errorf("%w: principal %q: names beginning with %q are reserved for nodes, and %q for SPIFFE IDs",
+			ErrName, name, nodePrefix, spiffeID)
 	}
 	return checkName("principal", name)
+}
+
+func reserved(name string) bool {
+	return strings.HasPrefix(name, nodePrefix) || strings.HasPrefix(name, spiffeID)
 }
 
 func checkName(what, name string) error {
@@ -57,8 +84,12 @@ func checkName(what, name string) error {
 		return fmt.Errorf("%w: empty %s", ErrName, what)
 	case len(name) > MaxName:
 		return fmt.Errorf("%w: %s of %d bytes, at most %d", ErrName, what, len(name), MaxName)
-	case !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
+	case !printable(name):
 		return fmt.Errorf("%w: %s %q is not printable UTF-8", ErrName, what, name)
 	}
 	return nil
+}
+
+func printable(name string) bool {
+	return utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl)
 }

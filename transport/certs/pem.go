@@ -3,6 +3,8 @@ package certs
 import (
 	"bytes"
 	"crypto"
+	"crypto/ecdsa"
+	"crypto/rsa"
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
@@ -105,6 +107,52 @@ func ParseCertificate(text []byte) (*x509.Certificate, error) {
 		return nil, fmt.Errorf("%w: certificate: %w", ErrPEM, err)
 	}
 	return cert, nil
+}
+
+// parseChain returns a certificate and the issuing authorities that follow it in text. It skips other blocks, such as a key.
+func parseChain(text []byte) ([]*x509.Certificate, error) {
+	var all []*x509.Certificate
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type != certBlock {
+			continue
+		}
+		cert, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			return nil, fmt.Errorf("%w: certificate: %w", ErrPEM, err)
+		}
+		if len(all) > 0 && !cert.IsCA {
+			return nil, fmt.Errorf("%w: %q is not an authority: put the certificate first, and then its issuing authorities", ErrPEM, subject(cert))
+		}
+		all = append(all, cert)
+	}
+	switch {
+	case len(all) == 0:
+		return nil, fmt.Errorf("%w: no %s block", ErrPEM, certBlock)
+	case len(all) > maxChain:
+		return nil, fmt.Errorf("%w: %d certificates, at most %d: keep only one and its issuing authorities", ErrPEM, len(all), maxChain)
+	}
+	return all, nil
+}
+
+// checkUsable returns an ErrKind if common TLS libraries would refuse a node's certificate.
+func checkUsable(cert *x509.Certificate) error {
+	usable := true
+	switch key := cert.PublicKey.(type) {
+	case *rsa.PublicKey:
+		usable = key.N.BitLen() >= 2048 && key.N.BitLen() <= 8192
+	case *ecdsa.PublicKey:
+		usable = key.Params().BitSize >= 256
+	}
+	if !usable {
+		return fmt.Errorf("%w: peers refuse a key of this size: use ECDSA with P-256, or RSA with 2048 to 8192 bits", ErrKind)
+	}
+	if !cert.IsCA && bytes.Equal(cert.RawSubject, cert.RawIssuer) {
+		return fmt.Errorf("%w: it has the subject of its authority, so OpenSSL takes it for self-signed: use another common name", ErrKind)
+	}
+	if cert.KeyUsage != 0 && cert.KeyUsage&x509.KeyUsageDigitalSignature == 0 {
+		return fmt.Errorf("%w: it lacks the key usage digitalSignature", ErrKind)
+	}
+	return nil
 }
 
 // parseKey reads the first private key in text, in any of the usual encodings.

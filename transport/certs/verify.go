@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -14,89 +15,90 @@ import (
 const idBytes = 4
 
 // VerifyDialer checks the certificates that a process showed when it connected. It returns the ID of the
-// authority that issued the first one, or one of this package's errors.
+// trusted authority from which the first one descends, or one of this package's errors.
 func (c *Credentials) VerifyDialer(shown []*x509.Certificate) (issuer string, err error) {
-	return c.verify(shown, x509.ExtKeyUsageClientAuth, "")
+	verified, err := c.verify("" /* file */, shown, x509.ExtKeyUsageClientAuth)
+	if err != nil {
+		return "", err
+	}
+	_, node, err := c.Identify(shown)
+	if err != nil {
+		return "", err
+	}
+	if node != "" && slices.ContainsFunc(verified[1:], limitsUsage) { // an authority for clients must not make nodes
+		if _, err := c.verify("" /* file */, shown, x509.ExtKeyUsageServerAuth); err != nil {
+			return "", err
+		}
+	}
+	return AuthorityID(verified.root()), nil
 }
 
-// Trusts reports whether one of the authorities that are trusted now issued a certificate. It ignores the
-// clock.
-func (c *Credentials) Trusts(cert *x509.Certificate) bool { return c.issuerOf(cert) != nil }
+func limitsUsage(cert *x509.Certificate) bool { return len(cert.ExtKeyUsage) > 0 }
+
+// Trusts reports whether the certificates of a verified peer descend from one of the authorities that are trusted now. It
+// ignores the clock.
+func (c *Credentials) Trusts(shown []*x509.Certificate) bool { return c.chainOf(shown) != nil }
 
 // Former reports whether the authority with an ID is trusted, but older than the one that issued the
-// process's own certificate. It is about to be dropped.
+// process's own certificate. It is about to be dropped. The order of an organisation's authorities means nothing.
 func (c *Credentials) Former(id string) bool {
 	for _, a := range c.authorities {
 		switch AuthorityID(a) {
 		case c.Issuer:
 			return false
 		case id:
-			return true
+			return builtIn(a.Subject)
 		}
 	}
 	return false
 }
 
-// issuerOf returns the trusted authority that signed a certificate, or nil.
-func (c *Credentials) issuerOf(cert *x509.Certificate) *x509.Certificate {
-	for _, a := range c.authorities {
-		if cert.CheckSignatureFrom(a) == nil {
-			return a
-		}
-	}
-	return nil
-}
-
-// verify checks the certificates that a peer showed. The authorities issue every certificate
-// directly, so chains have no intermediate certificates.
-func (c *Credentials) verify(shown []*x509.Certificate, usage x509.ExtKeyUsage, dnsName string) (issuer string, err error) {
+// verify returns the chain of shown[0] if it is valid now, and may be used in this way. file is for errors, and may be empty.
+func (c *Credentials) verify(file string, shown []*x509.Certificate, usage x509.ExtKeyUsage) (chain, error) {
 	if len(shown) == 0 {
-		return "", ErrNoCertificate
+		return nil, ErrNoCertificate
 	}
-	leaf := shown[0]
-	chains, err := leaf.Verify(x509.VerifyOptions{
-		Roots: c.roots, CurrentTime: c.wall(), DNSName: dnsName, KeyUsages: []x509.ExtKeyUsage{usage},
+	intermediates := x509.NewCertPool()
+	for _, issuer := range c.issuers(shown)[len(c.authorities):] {
+		intermediates.AddCert(issuer[0])
+	}
+	chains, err := shown[0].Verify(x509.VerifyOptions{
+		Roots: c.roots, Intermediates: intermediates, CurrentTime: c.wall(), KeyUsages: []x509.ExtKeyUsage{usage},
 	})
 	if err != nil {
-		return "", c.explain(leaf, err)
+		return nil, c.explain(file, shown, usage, err)
 	}
-	if _, _, err := Identity(leaf); err != nil {
-		return "", err
-	}
-	chain := chains[0]
-	return AuthorityID(chain[len(chain)-1]), nil
+	return chains[0], nil
 }
 
 // explain converts errors of x509 to this package's errors.
-func (c *Credentials) explain(leaf *x509.Certificate, err error) error {
-	issuer := c.issuerOf(leaf)
-	if issuer == nil {
-		return fmt.Errorf("%w: %s; %s trusts only %s", ErrUnknownAuthority, describe(leaf), c.here(), c.trusted())
+func (c *Credentials) explain(file string, shown []*x509.Certificate, usage x509.ExtKeyUsage, err error) error {
+	leaf, signed := described(file, shown[0]), c.chainOf(shown)
+	if signed == nil {
+		return fmt.Errorf("%w: %s; %s trusts only %s", ErrUnknownAuthority, leaf, c.here(), c.trusted())
 	}
-	if err := c.expired("" /* file */, leaf, issuer); err != nil {
+	if err := c.expired(file, signed); err != nil {
 		return err
 	}
-	var invalid x509.CertificateInvalidError
-	if errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage {
-		return fmt.Errorf("%w: %s may not be used this way", ErrKind, describe(leaf))
+	if invalid, is := errors.AsType[x509.CertificateInvalidError](err); is && invalid.Reason == x509.IncompatibleUsage {
+		name := "clientAuth"
+		if usage == x509.ExtKeyUsageServerAuth {
+			name = "serverAuth"
+		}
+		return fmt.Errorf("%w: %s may not be used this way: it or its authority lacks the extended key usage %s", ErrKind, leaf, name)
 	}
-	var host x509.HostnameError
-	if errors.As(err, &host) {
-		return fmt.Errorf("%w: %s is not a node certificate", ErrKind, describe(leaf))
-	}
-	return fmt.Errorf("%w: %s: %w", ErrUnknownAuthority, describe(leaf), err)
+	return fmt.Errorf("%w: %s: %w", ErrUnknownAuthority, leaf, err)
 }
 
-// expired returns an ErrExpired that names the certificate, or its authority, that is not valid now. file is
-// the certificate's file name.
-func (c *Credentials) expired(file string, leaf, issuer *x509.Certificate) error {
+// expired returns an ErrExpired that names the first certificate of a chain that is not valid now. file is
+// the file name of the chain's leaf.
+func (c *Credentials) expired(file string, ch chain) error {
 	now := c.wall()
-	outside := func(cert *x509.Certificate) bool { return now.Before(cert.NotBefore) || now.After(cert.NotAfter) }
-	switch {
-	case outside(leaf):
-		return fmt.Errorf("%w: %s; %s", ErrExpired, described(file, leaf), c.clock())
-	case outside(issuer):
-		return fmt.Errorf("%w: %s; %s", ErrExpired, describe(issuer), c.clock())
+	for _, cert := range ch {
+		if now.Before(cert.NotBefore) || now.After(cert.NotAfter) {
+			return fmt.Errorf("%w: %s; %s", ErrExpired, described(file, cert), c.clock())
+		}
+		file = ""
 	}
 	return nil
 }
@@ -147,8 +149,20 @@ func describe(cert *x509.Certificate) string {
 	if id := cert.AuthorityKeyId; len(id) >= idBytes {
 		issuer += " (" + hex.EncodeToString(id[:idBytes]) + ")"
 	}
-	return fmt.Sprintf("certificate of %.64q, issued by %s, valid from %s to %s",
-		cert.Subject.CommonName, issuer, date(cert.NotBefore), date(cert.NotAfter))
+	return fmt.Sprintf("certificate of %q, issued by %s, valid from %s to %s",
+		subject(cert), issuer, date(cert.NotBefore), date(cert.NotAfter))
+}
+
+// subject returns a name of a certificate for errors.
+func subject(cert *x509.Certificate) string {
+	name := cert.Subject.CommonName
+	if names := namesOf(cert); name == "" && len(names) > 0 {
+		name = strings.TrimPrefix(names[0], dnsName)
+	}
+	if !printable(name) {
+		return "?"
+	}
+	return fmt.Sprintf("%.64s", name)
 }
 
 // described adds the file of a certificate, if it is known.

@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"crypto/x509"
 	"fmt"
 	"time"
 )
@@ -12,30 +13,52 @@ type Warning struct {
 	Text string
 }
 
+// Notice returns how long before a certificate expires warnings should begin: at most longest. Programs such as cert-manager
+// renew certificates when a third or half of their life is left, which may be only hours.
+func Notice(cert *x509.Certificate, longest time.Duration) time.Duration {
+	if builtIn(cert.Issuer) {
+		return longest
+	}
+	return min(longest, cert.NotAfter.Sub(cert.NotBefore)/4)
+}
+
+// Due reports whether the process's own certificate expires within its Notice.
+func (c *Credentials) Due(within time.Duration) bool {
+	return c.wall().Add(Notice(c.certificate.Leaf, within)).After(c.NotAfter)
+}
+
 // Warnings returns a warning for the process's own certificate, and for each trusted authority, if it
-// expires within the given time.
+// expires within its Notice.
 func (c *Credentials) Warnings(within time.Duration) []Warning {
 	var all []Warning
-	add := func(until time.Time, soon, late string) {
+	add := func(cert *x509.Certificate, until time.Time, soon, late string) {
 		switch now := c.wall(); {
 		case now.After(until):
 			all = append(all, Warning{Expired: true, Text: late})
-		case now.Add(within).After(until):
+		case now.Add(Notice(cert, within)).After(until):
 			all = append(all, Warning{Text: soon})
 		}
 	}
-	on := date(c.NotAfter)
-	add(c.NotAfter,
-		fmt.Sprintf("the certificate of %s expires on %s: renew it with `lockstepd certs renew`", c.Principal, on),
-		fmt.Sprintf("the certificate of %s expired on %s, so nobody accepts new connections from here: renew it with `lockstepd certs renew`",
-			c.Principal, on))
+	leaf, on := c.certificate.Leaf, date(c.NotAfter)
+	renew := "renew it" + withCommand(leaf, "renew")
+	add(leaf, c.NotAfter,
+		fmt.Sprintf("the certificate of %s expires on %s: %s", c.Principal, on, renew),
+		fmt.Sprintf("the certificate of %s expired on %s, so nobody accepts new connections from here: %s", c.Principal, on, renew))
 	for _, a := range c.authorities {
 		name, on := nameOf(a), date(a.NotAfter)
-		add(a.NotAfter,
-			fmt.Sprintf("the authority %s expires on %s, and with it all certificates that it issued: "+
-				"replace it with `lockstepd certs authority add`", name, on),
+		replace := "replace it" + withCommand(a, "authority add")
+		add(a, a.NotAfter,
+			fmt.Sprintf("the authority %s expires on %s, and with it all certificates that it issued: %s", name, on, replace),
 			fmt.Sprintf("the authority %s expired on %s, and with it all certificates that it issued: "+
-				"replace it with `lockstepd certs authority add`, or remove it from ca.pem if no certificate is left", name, on))
+				"%s, or remove it from ca.pem if no certificate is left", name, on, replace))
 	}
 	return all
+}
+
+// withCommand names a subcommand of `lockstepd certs`, if that has made the certificate.
+func withCommand(cert *x509.Certificate, command string) string {
+	if !builtIn(cert.Issuer) {
+		return ""
+	}
+	return " with `lockstepd certs " + command + "`"
 }

@@ -50,6 +50,8 @@ type Reloader struct {
 	// of reading them.
 	seen    Files
 	seenErr string
+	// untimely says that seen was refused for its dates, and is worth another try: the clock of its authority may be ahead.
+	untimely bool
 	// candidate is what poll has found that differs from seen.
 	candidate    Files
 	candidateErr string
@@ -123,13 +125,17 @@ func (r *Reloader) consider(found Files, err error) {
 		return
 	}
 	r.seenErr = ""
-	if found.equal(r.seen) {
+	changed := !found.equal(r.seen)
+	if !changed && !r.untimely {
 		return
 	}
 	r.seen = found
 	next, err := r.deps.Load(found)
+	r.untimely = errors.Is(err, certs.ErrExpired)
 	if err != nil {
-		r.keep(err.Error())
+		if changed {
+			r.keep(err.Error())
+		}
 		return
 	}
 	r.now.Store(next)

@@ -315,3 +315,29 @@ func TestExpiryIsAnnounced(t *testing.T) {
 	m.look(t)
 	m.says(t, "ERROR", "the certificate of node/n1 expired on")
 }
+
+// Some authorities do not backdate certificates, and their clock may be ahead.
+func TestEarlyCertificateIsUsedOnceItIsValid(t *testing.T) {
+	m := newMachine(t)
+	keeper, err := renewal.New(m.files, renewal.Deps{
+		Read: func() (renewal.Files, error) { return m.files, nil },
+		Load: func(f renewal.Files) (*certs.Credentials, error) {
+			own, err := certs.Load(f.CA, certs.Pair{Cert: f.Cert, Key: f.Key}, m.clock.Now)
+			require.NoError(t, err)
+			return own, own.Check()
+		},
+		Clock: m.clock, Logger: slog.New(slog.NewTextHandler(m, nil)),
+	})
+	require.NoError(t, err)
+	old := keeper.Current()
+	early, err := m.authority.IssueNode("n1", nil, certs.Validity{Now: m.clock.Now().Add(time.Hour), For: time.Hour})
+	require.NoError(t, err)
+	m.files.Cert, m.files.Key = early.Cert, early.Key
+	keeper.Refresh()
+	keeper.Refresh()
+	require.Same(t, old, keeper.Current())
+	require.Equal(t, 1, strings.Count(m.log.String(), "the old ones stay in use"))
+	m.clock.Advance(time.Hour)
+	keeper.Refresh()
+	require.NotSame(t, old, keeper.Current())
+}

@@ -73,8 +73,8 @@ func (auth *Authenticator) Credentials() *certs.Credentials { return auth.deps.C
 // Verified is a peer whose certificate was accepted.
 type Verified struct {
 	transport.Peer
-	// shown is the certificate in DER, which takes a fifth of the memory of a parsed one.
-	shown []byte
+	// shown has the certificates in DER, which takes a fifth of the memory of parsed ones.
+	shown [][]byte
 	// dialed is set if this process dialed. issuer is the ID of the authority that issued the dialer's certificate.
 	dialed bool
 	issuer string
@@ -82,7 +82,13 @@ type Verified struct {
 
 // Dialed returns the node that has shown these certificates in a handshake with own.ClientTLS, which has verified them.
 func Dialed(own *certs.Credentials, remote net.Addr, shown []*x509.Certificate) (*Verified, error) {
-	return verified(remote, shown, true /* dialed */, own.Issuer)
+	principal, node, err := own.IdentifyServer(shown)
+	if err != nil {
+		return nil, err
+	}
+	peer := verified(remote, shown, principal, node, own.Issuer)
+	peer.dialed = true
+	return peer, nil
 }
 
 // Admit verifies a dialer that has proven that it has the key of its certificate. It returns an error of package certs if it
@@ -94,30 +100,28 @@ func (auth *Authenticator) Admit(a *Incoming, remote net.Addr, shown []*x509.Cer
 		auth.Report(remote, err)
 		return nil, err
 	}
-	peer, err := verified(remote, shown, false /* dialed */, issuer)
+	principal, node, err := own.Identify(shown)
 	if err != nil {
 		return nil, err
 	}
+	peer := verified(remote, shown, principal, node, issuer)
 	a.accept()
 	formerly := ""
 	if own.Former(issuer) {
 		formerly = issuer
 	}
-	auth.outdated.note(peer.Peer, formerly, shown[0].NotAfter)
+	auth.outdated.note(peer.Peer, formerly, shown[0])
 	return peer, nil
 }
 
-func verified(remote net.Addr, shown []*x509.Certificate, dialed bool, issuer string) (*Verified, error) {
-	if len(shown) == 0 {
-		return nil, certs.ErrNoCertificate
-	}
-	principal, node, err := certs.Identity(shown[0])
-	if err != nil {
-		return nil, err
-	}
-	return &Verified{shown: shown[0].Raw, dialed: dialed, issuer: issuer, Peer: transport.Peer{
+func verified(remote net.Addr, shown []*x509.Certificate, principal, node, issuer string) *Verified {
+	v := &Verified{issuer: issuer, Peer: transport.Peer{
 		Principal: principal, Node: node, Address: remote.String(), Serial: shown[0].SerialNumber.Text(16), Issued: certs.Issued(shown[0]),
-	}}, nil
+	}}
+	for _, cert := range shown {
+		v.shown = append(v.shown, cert.Raw)
+	}
+	return v
 }
 
 // Report tells the log and Deps.Refused of a peer whose certificate is refused. That counts as a failed handshake of its host.

@@ -109,6 +109,9 @@ func (h *handshakes) hasNode(host netip.Prefix) bool {
 	return slices.Contains(slices.Collect(maps.Values(h.nodes)), host)
 }
 
+// maxNodes bounds handshakes.nodes: the holder of a shared certificate can claim any number of IDs, even after its revocation.
+const maxNodes = 256
+
 // noteNode remembers where a node is. Unlike the other methods, it takes mu.
 func (h *handshakes) noteNode(name, address string) {
 	at, _ := netip.ParseAddrPort(address) // see HostOf
@@ -117,7 +120,9 @@ func (h *handshakes) noteNode(name, address string) {
 	if h.nodes == nil {
 		h.nodes = map[string]netip.Prefix{}
 	}
-	h.nodes[name] = HostOf(net.TCPAddrFromAddrPort(at))
+	if _, known := h.nodes[name]; known || len(h.nodes) < maxNodes {
+		h.nodes[name] = HostOf(net.TCPAddrFromAddrPort(at))
+	}
 }
 
 // succeed is called when a peer is accepted.

@@ -3,12 +3,14 @@ package secure
 import (
 	"crypto/x509"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/jonboulle/clockwork"
 
 	"lockstep/transport"
+	"lockstep/transport/certs"
 )
 
 // Distrusted returns the connections to peers whose certificates no trusted authority has issued, because the
@@ -16,8 +18,8 @@ import (
 func (auth *Authenticator) Distrusted() []transport.Conn {
 	own := auth.deps.Credentials()
 	distrusted := func(c *Verified) bool {
-		cert, err := x509.ParseCertificate(c.shown)
-		return err != nil || !own.Trusts(cert)
+		shown, err := x509.ParseCertificates(slices.Concat(c.shown...))
+		return err != nil || !own.Trusts(shown)
 	}
 	auth.mu.Lock()
 	for v := range auth.gatewayConns {
@@ -85,7 +87,7 @@ type outdated struct {
 }
 
 // note names a peer. formerly is the ID of the authority that is being replaced and has issued its certificate, or "".
-func (o *outdated) note(peer transport.Peer, formerly string, expires time.Time) {
+func (o *outdated) note(peer transport.Peer, formerly string, cert *x509.Certificate) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := o.clock.Now()
@@ -103,7 +105,7 @@ func (o *outdated) note(peer transport.Peer, formerly string, expires time.Time)
 	if formerly != "" {
 		say("a peer still has a certificate of the former authority: renew it before you drop that authority", "authority", formerly)
 	}
-	if expires.Sub(now) < expiresSoon {
+	if expires := cert.NotAfter; expires.Sub(now) < certs.Notice(cert, expiresSoon) {
 		say("the certificate of a peer expires soon: renew it", "expires", expires.UTC().Format(time.DateTime))
 	}
 }

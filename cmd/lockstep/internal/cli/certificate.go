@@ -9,6 +9,7 @@ import (
 	"lockstep/internal/locate"
 	"lockstep/internal/render"
 	"lockstep/transport/certs"
+	"lockstep/transport/renewal"
 )
 
 // CheckCertificate reads the certificates. If they cannot be used, it returns the reason both as an error and
@@ -35,7 +36,9 @@ func CheckCertificate(found *locate.Found, now time.Time) (render.Certificate, e
 	}
 	until := credentials.NotAfter.UTC()
 	what := fmt.Sprintf("your certificate %s (%s)", found.Cert.Value, credentials.Principal)
-	return render.Certificate{
-		Principal: credentials.Principal, ValidUntil: &until, Warning: strings.Join(diagnosis.Expiry(what, until, now), ""),
-	}, nil
+	result := render.Certificate{Principal: credentials.Principal, ValidUntil: &until}
+	if credentials.Due(renewal.ExpiryWarning) {
+		result.Warning = strings.Join(diagnosis.Expiry(what, until, now), "")
+	}
+	return result, nil
 }

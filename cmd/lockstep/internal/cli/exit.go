@@ -80,7 +80,9 @@ var specificExits = []exitRule{
 	{certs.ErrUnknownAuthority, ExitNotPermitted, "use the endpoints and the certificates of one cluster; " +
 		"to see which are used, and why: lockstep config"},
 	{certs.ErrExpired, ExitNotPermitted, "renew the certificate that the message names: lockstepd certs renew --help"},
-	{certs.ErrKind, ExitNotPermitted, "use a client's certificate: lockstepd certs client --help"},
+	{certs.ErrKind, ExitNotPermitted, "use a client's certificate: lockstepd certs client --help; " +
+		"for other authorities: docs/certificates.md"},
+	{certs.ErrNoIdentity, ExitNotPermitted, "use a certificate with a name that the nodes accept: see docs/certificates.md"},
 	{once.ErrUnfinished, ExitRecord, "check what that run left behind; to run the tick again: --once ID --retry"},
 	{once.ErrFailed, ExitRecord, "to run the tick again: --once ID --retry"},
 	{once.ErrTooOld, ExitRecord, "to see the record: lockstep get PATH"},

@@ -30,6 +30,10 @@ func unusedCertificates(
 		if err != nil && !slices.ContainsFunc(nodes, func(n render.Node) bool { return n.Node == node }) {
 			return fmt.Errorf("%w: %w; start that cluster, or give a time with --before", errUnknownCertificate, err)
 		}
+		if node != "*" && shareCertificate(nodes, node) {
+			return cli.Usagef("lockstep acl revoke: the nodes share a certificate, so its holder can use another ID than %s: "+
+				"renew it, and then revoke 'node/*'", node)
+		}
 		for _, n := range nodes {
 			if node != "*" && node != n.Node {
 				continue
@@ -43,12 +47,31 @@ func unusedCertificates(
 				n.Node, used.Issued.Format(time.RFC3339), used.Serial)
 			unused = append(unused, admin.RevokedCertificate{Principal: nodePrefix + n.Node, Before: used.Issued})
 		}
+		if node == "*" && len(unused) > 0 { // for the IDs of past and future members
+			oldest := slices.MinFunc(unused, func(a, b admin.RevokedCertificate) int { return a.Before.Compare(b.Before) })
+			unused = append(unused, admin.RevokedCertificate{Principal: nodePrefix + node, Before: oldest.Before})
+		}
 		if len(unused) == 0 {
 			unused = append(unused, admin.RevokedCertificate{Principal: nodePrefix + node, Before: time.Now().UTC().Truncate(time.Second)})
 		}
 		return nil
 	})
 	return unused, err
+}
+
+// shareCertificate reports whether a node uses the same certificate as another one. If its own is unknown, any two nodes count.
+func shareCertificate(nodes []render.Node, node string) bool {
+	serials, users := map[string]string{}, map[string]int{}
+	for _, n := range nodes {
+		if n.Status != nil && n.Status.Certificates != nil {
+			serials[n.Node] = n.Status.Certificates.Serial
+			users[n.Status.Certificates.Serial]++
+		}
+	}
+	if own, known := serials[node]; known {
+		return users[own] > 1
+	}
+	return len(users) < len(serials)
 }
 
 // allNodes returns the nodes of all clusters that answer, and the errors of the others. The clusters share their revocations.

@@ -82,10 +82,10 @@ applies to the principal's passwords.
 Every node closes the connections of revoked certificates at once and refuses new ones. Sessions
 that used them expire after their TTL.
 
-node/n1 stands for the node n1, and node/* for all members. Without --before and --serial, the
+node/n1 stands for the node n1, and node/* for all nodes. Without --before and --serial, the
 command then revokes all certificates that no member uses now. So if the key of a node was stolen,
 first renew its certificate. A node that uses a revoked certificate is cut off from the others until
-it has a new one, so that needs --yes.`,
+it has a new one, so that needs --yes. If nodes share a certificate, always use node/*.`,
 		Example: `  lockstep acl revoke anns-laptop
   lockstepd certs client anns-laptop      # her new certificate
   lockstep acl revoke 'node/*' --dry-run    # which certificates of nodes are unused

@@ -270,7 +270,10 @@ func checkClusterStopped(ctx context.Context, out cli.Output, s *settings.Loaded
 		if err != nil {
 			return nil, err
 		}
-		own, err := s.TLS.Load(files)
+		own, err := s.TLS.Load(files, s.Node)
+		if errors.Is(err, certs.ErrKind) { // the node gets another ID, and its former certificate is good enough to ask
+			own, err = certs.Load(files.CA, certs.Pair{Cert: files.Cert, Key: files.Key}, time.Now)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -3,6 +3,7 @@ package adminserver
 import (
 	"crypto/sha256"
 	"crypto/subtle"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -34,6 +35,8 @@ type Access struct {
 	// Principals are the clients that have access with their certificates, or patterns such as mon-*. The TLS
 	// configuration verifies the certificates.
 	Principals []string
+	// Identify returns the principal and the node of verified certificates. It is required with TLS.
+	Identify func(shown []*x509.Certificate) (principal, node string, err error)
 	// Hosts are names of the server besides localhost, or patterns such as metrics-*. A proxy on this machine may use them.
 	Hosts []string
 	// Revoked, if not nil, returns why the certificate of a client is not accepted any more, or "".
@@ -106,7 +109,7 @@ func (a Access) check(r *http.Request) error {
 	}
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		shown := r.TLS.PeerCertificates[0]
-		principal, node, err := certs.Identity(shown)
+		principal, node, err := a.Identify(r.TLS.PeerCertificates)
 		if err == nil && slices.ContainsFunc(a.Principals, func(pattern string) bool { return rights.Matches(pattern, principal) }) {
 			return a.checkRevoked(transport.Peer{
 				Principal: principal, Node: node, Address: r.RemoteAddr, Serial: shown.SerialNumber.Text(16), Issued: certs.Issued(shown),

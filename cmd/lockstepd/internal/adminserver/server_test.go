@@ -30,6 +30,7 @@ func start(t *testing.T, cfg Config) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
+	cfg.Access.Identify = newAuthority(t).node(t)().Identify
 	cfg.Open = []string{"/healthz"}
 	s := New(cfg, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "secret") }),
 		slog.New(slog.DiscardHandler))

@@ -1,0 +1,52 @@
+package certs
+
+import (
+	"bytes"
+	"crypto/x509"
+	"slices"
+)
+
+// maxChain bounds a certificate and the issuing authorities that come with it. Further ones are ignored.
+const maxChain = 6
+
+// chain is a certificate, followed by its issuer, and so on up to a trusted authority.
+type chain []*x509.Certificate
+
+func (ch chain) root() *x509.Certificate { return ch[len(ch)-1] }
+
+// signed reports whether the first certificate of the chain has issued cert.
+func (ch chain) signed(cert *x509.Certificate) bool {
+	return bytes.Equal(cert.RawIssuer, ch[0].RawSubject) && cert.CheckSignatureFrom(ch[0]) == nil
+}
+
+// issuers returns the chains of the trusted authorities, and then those of the authorities in shown[1:] that descend from them.
+// It works from the top down, so that a stranger cannot make it compute with keys of the stranger's choice.
+func (c *Credentials) issuers(shown []*x509.Certificate) []chain {
+	var all []chain
+	for _, a := range c.authorities {
+		all = append(all, chain{a})
+	}
+	candidates := shown[1:min(len(shown), maxChain)]
+	for i := 0; i < len(all); i++ { // all grows
+		var rest []*x509.Certificate
+		for _, cert := range candidates {
+			if cert.IsCA && all[i].signed(cert) {
+				all = append(all, slices.Concat(chain{cert}, all[i]))
+			} else {
+				rest = append(rest, cert)
+			}
+		}
+		candidates = rest
+	}
+	return all
+}
+
+// chainOf returns the shortest chain of shown[0], or nil. It checks signatures only: see verify.
+func (c *Credentials) chainOf(shown []*x509.Certificate) chain {
+	for _, issuer := range c.issuers(shown) {
+		if issuer.signed(shown[0]) {
+			return slices.Concat(chain{shown[0]}, issuer)
+		}
+	}
+	return nil
+}
