@@ -94,9 +94,10 @@ func (c *ChangeKeys) weight() (weight int) {
 }
 
 func (c *ChangeKeys) check() string {
-	if len(c.Keys) == 0 || len(c.Keys) > MaxLocksAtOnce {
-		return fmt.Sprintf("the request has %d keys: it takes 1 to %d", len(c.Keys), MaxLocksAtOnce)
+	if len(c.Keys) == 0 || len(c.Keys) > MaxKeysAtOnce {
+		return fmt.Sprintf("the request has %d keys: it takes 1 to %d", len(c.Keys), MaxKeysAtOnce)
 	}
+	values := 0
 	for i := range c.Keys {
 		k := &c.Keys[i]
 		if wrong := firstOf(checkPath(k.Path), k.check()); wrong != "" {
@@ -105,6 +106,12 @@ func (c *ChangeKeys) check() string {
 		if i > 0 && (k.Path <= c.Keys[i-1].Path || depth(k.Path) != depth(c.Keys[0].Path)) {
 			return "the paths of the keys must be in ascending order, and have the same number of segments"
 		}
+		if k.Action == KeyPut || k.Data != "" {
+			values++
+		}
+	}
+	if values > MaxLocksAtOnce {
+		return fmt.Sprintf("the request has values for %d keys, at most %d are allowed", values, MaxLocksAtOnce)
 	}
 	return firstOf(checkBearer(c.SecretHash, c.Principal), checkText("label", c.Label, MaxLabelBytes))
 }

@@ -68,7 +68,8 @@ func TestInvalidKeys(t *testing.T) {
 		keys      []KeyChange
 	}{
 		{"has 0 keys", nil},
-		{"has 65 keys", putsBelow("/k", MaxLocksAtOnce+1)},
+		{"has 513 keys", putsBelow("/k", MaxKeysAtOnce+1)},
+		{"values for 65 keys", putsBelow("/k", MaxLocksAtOnce+1)},
 		{"path", []KeyChange{{}}},
 		{"ascending order", []KeyChange{{Path: "/b"}, {Path: "/a"}}},
 		{"ascending order", []KeyChange{{Path: "/a"}, {Path: "/a"}}},

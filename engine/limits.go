@@ -59,6 +59,8 @@ const (
 	// MaxLocksAtOnce bounds the locks of one request, and MaxPermits the permits of a counting lock.
 	MaxLocksAtOnce = 64
 	MaxPermits     = 1 << 30
+	// MaxKeysAtOnce bounds the keys of one ChangeKeys. It may put MaxLocksAtOnce of them.
+	MaxKeysAtOnce = 512
 	// MaxPlaces bounds the queues in which one request stands: those of the locks that it asks for and, in a
 	// namespace with hierarchy, of all locks above them.
 	MaxPlaces = 256

@@ -147,6 +147,9 @@ func TestLargestChangeOfKeysGetsThrough(t *testing.T) {
 		for i := range engine.MaxLocksAtOnce {
 			keys = append(keys, putKey(fmt.Sprintf("/%0*d", engine.MaxPathBytes-1, i), string(make([]byte, engine.MaxValueBytes))))
 		}
+		for i := len(keys); i < engine.MaxKeysAtOnce; i++ {
+			keys = append(keys, &lockstepv1.KeyChange{Path: fmt.Sprintf("/%0*d", engine.MaxPathBytes-1, i)})
+		}
 		h := admit(t, c, node, "p")
 		assert.Len(t, h.change(keysFrame(1, keys...)).GetData(), engine.MaxValueBytes)
 		for _, wrong := range [][]*lockstepv1.KeyChange{nil, {nil}, {{Path: "/k", Action: 257}}, append(keys, putKey("/k", ""))} {

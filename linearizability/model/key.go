@@ -17,7 +17,11 @@ func (x *session) isKey() bool {
 
 func invalidKeys(c *history.Command) bool {
 	keys := c.Keys.Items()
+	values := 0
 	for i, k := range keys {
+		if k.Action == history.KeyPut || len(k.Data) > 0 {
+			values++
+		}
 		switch {
 		case !validPath(k.Path) || len(segments(k.Path)) > maxKeySegments:
 			return true
@@ -29,7 +33,7 @@ func invalidKeys(c *history.Command) bool {
 			return true
 		}
 	}
-	return len(keys) == 0 || len(keys) > maxLocksAtOnce || len(c.Label) > maxLabelBytes
+	return len(keys) == 0 || len(keys) > maxKeysAtOnce || values > maxLocksAtOnce || len(c.Label) > maxLabelBytes
 }
 
 // Key returns the state of the key at a path.

@@ -28,6 +28,7 @@ const (
 	maxNodeBytes      = 128
 	maxValueBytes     = 4096
 	maxLocksAtOnce    = 64
+	maxKeysAtOnce     = 512
 	maxPlaces         = 256
 	maxPermits        = 1 << 30
 	maxPriority       = 1000

@@ -4296,7 +4296,7 @@ type ChangeKeys struct {
 	Secret []byte `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
 	// A description of the new keys for listings, such as host and program.
 	Label string `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"`
-	// 1 to 64 keys in the order of their paths. All paths have the same number of segments, at most 8.
+	// 1 to 512 keys in the order of their paths, at most 64 with PUT. All paths have the same number of segments, at most 8.
 	Keys []*KeyChange `protobuf:"bytes,3,rep,name=keys,proto3" json:"keys,omitempty"`
 	// The request was sent before, and its outcome is unknown. It then takes a log entry, after which no copy has an effect.
 	IsRetry bool `protobuf:"varint,4,opt,name=is_retry,json=isRetry,proto3" json:"is_retry,omitempty"`
