@@ -9,10 +9,11 @@ import (
 
 var libraries = map[string]value{
 	"redis": redisLibrary, "server": redisLibrary, "string": stringLibrary, "table": tableLibrary, "math": mathLibrary,
+	"cjson": cjsonLibrary,
 }
 
 // unsupportedGlobals lists the globals that Redis has and this package lacks.
-var unsupportedGlobals = strings.Fields(`_G bit cjson cmsgpack collectgarbage coroutine gcinfo getmetatable load loadstring os
+var unsupportedGlobals = strings.Fields(`_G bit cmsgpack collectgarbage coroutine gcinfo getmetatable load loadstring os
 	rawequal rawget rawset setmetatable struct xpcall`)
 
 // global resolves a name at compile time, because scripts cannot change globals.

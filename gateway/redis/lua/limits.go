@@ -51,6 +51,7 @@ const (
 	powerSteps       = 4
 	hostSteps        = 30
 	formatSteps      = 50 // for one directive of string.format
+	jsonTokenSteps   = 20
 	errorSteps       = 60
 	slowNumberSteps  = 3000 // strconv needs big numbers for some very large, small or long numbers
 

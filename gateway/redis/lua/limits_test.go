@@ -1,6 +1,7 @@
 package lua
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/stretchr/testify/require"
 )
@@ -41,6 +43,9 @@ var hostile = []struct{ name, bound, source string }{
 	{"format", "steps", forever(`x = ("%.99f"):format(5e-324)`)},
 	{"short format", "steps", forever(`x = ("%.30e"):format(1e-29)`)},
 	{"sha1", "memory", often("redis.sha1hex(s)")},
+	{"JSON", "memory", `local s = "[" .. ("1,"):rep(9) .. "1]" ` + forever("cjson.decode(s)")},
+	{"JSON string", "memory", often(`cjson.decode('"' .. s:sub(1, 2000) .. '"')`)},
+	{"deep JSON", "nests", `cjson.decode(("["):rep(2000) .. ("]"):rep(2000))`},
 	{"host", "steps", often("redis.call('get', s)")},
 	{"unpack", "steps", often("math.max(unpack(t))")},
 	{"shifts", "steps", often("table.insert(t, 1, table.remove(t, 1))")},
@@ -174,5 +179,15 @@ func FuzzScript(f *testing.F) {
 		first := outcome(s)
 		require.False(t, strings.ContainsAny(first, "\r\n"), first)
 		require.Equal(t, first, outcome(s))
+	})
+}
+
+func FuzzJSON(f *testing.F) {
+	f.Add(`{"owner": "a\u00e9", "n": [1, -2.5e999, null, true, {}]}`)
+	s := compile(f, "return (pcall(cjson.decode, ARGV[1]))")
+	f.Fuzz(func(t *testing.T, source string) {
+		if reply, _, err := s.Run(hostFunc(oneKey), Heavy, nil, []string{source}); err == nil {
+			require.Equal(t, json.Valid([]byte(source)) && utf8.ValidString(source), reply.Int == 1)
+		}
 	})
 }
