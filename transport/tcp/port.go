@@ -30,6 +30,8 @@ var (
 type PortConfig struct {
 	// Plain also admits peers without TLS.
 	Plain bool
+	// TLS12 also admits peers with TLS 1.2.
+	TLS12 bool
 	// Anonymous says that peers need no credentials. With Plain, their first byte may then take any time, and only
 	// MaxSockets bounds their number.
 	Anonymous bool
@@ -130,11 +132,24 @@ func (p *port) handshake(ctx context.Context, socket net.Conn) error {
 		return err
 	}
 	limited := &limitedConn{Conn: socket, left: maxHandshake}
-	conn := tls.Server(limited, gatewayConfig(fullRecords(p.Auth.Credentials().UnverifiedServerTLS(""))))
+	conn := tls.Server(limited, p.tlsConfig())
 	if err := conn.HandshakeContext(ctx); err != nil {
 		incoming.End()
 		return err
 	}
 	p.Serve(p.Auth.AcceptTLS(incoming, gatewayConn(conn, limited), conn.ConnectionState().PeerCertificates))
 	return nil
+}
+
+func (p *port) tlsConfig() *tls.Config {
+	cfg := gatewayConfig(fullRecords(p.Auth.Credentials().UnverifiedServerTLS("")))
+	if p.TLS12 {
+		cfg.MinVersion = tls.VersionTLS12
+		cfg.CipherSuites = []uint16{ // forward secrecy and authenticated encryption, as in TLS 1.3
+			tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
+			tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
+			tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
+		}
+	}
+	return cfg
 }

@@ -60,12 +60,14 @@ func echoPort(t *testing.T, cfg tcp.PortConfig) (pipes, *tls.Config) {
 
 func TestPortAdmits(t *testing.T) {
 	open := tcp.PortConfig{Plain: true, Anonymous: true}
+	older := tcp.PortConfig{TLS12: true}
 	from := func(network string) tcp.PortConfig {
 		return tcp.PortConfig{Plain: true, Anonymous: true, From: []netip.Prefix{netip.MustParsePrefix(network)}}
 	}
 	for name, c := range map[string]struct {
 		cfg              tcp.PortConfig
 		tls, certificate bool
+		version          uint16
 		silent, deaf     time.Duration
 		want             string
 	}{
@@ -73,6 +75,9 @@ func TestPortAdmits(t *testing.T) {
 		"plain where TLS is needed": {cfg: tcp.PortConfig{Anonymous: true}, want: tcp.ErrPlain.Error()},
 		"TLS":                       {tls: true, want: "*"},
 		"certificate":               {cfg: open, tls: true, certificate: true, want: "*alice"},
+		"TLS 1.2":                   {tls: true, version: tls.VersionTLS12},
+		"TLS 1.2 as an option":      {cfg: older, tls: true, certificate: true, version: tls.VersionTLS12, want: "*alice"},
+		"TLS 1.1":                   {cfg: older, tls: true, version: tls.VersionTLS11},
 		"silent stranger":           {cfg: tcp.PortConfig{Plain: true}, silent: 11 * time.Second},
 		"silent stranger with TLS":  {tls: true, silent: 11 * time.Second},
 		"silent anonymous":          {cfg: open, silent: time.Hour, want: "*"},
@@ -86,6 +91,7 @@ func TestPortAdmits(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				listener, alice := echoPort(t, c.cfg)
 				conn, clock := listener.dial(), clockwork.NewRealClock()
+				alice.MinVersion, alice.MaxVersion = c.version, c.version
 				if !c.certificate {
 					alice.GetClientCertificate, alice.Certificates = nil, nil
 				}
