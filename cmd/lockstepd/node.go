@@ -142,7 +142,8 @@ func runNode(ctx context.Context, loaded *settings.Loaded, stderr io.Writer) (er
 		go scheduleOf(s, node, measured, logger).Run(schedule)
 	}
 	if ports.redis != nil {
-		return redisPort{Redis: s.Redis, listener: ports.redis, gate: gate, limits: transports.TCP, full: with.Full}.run(ctx, node, logger)
+		port := redisPort{Redis: s.Redis, address: s.RedisAddress(), listener: ports.redis, gate: gate, limits: transports.TCP, full: with.Full}
+		return port.run(ctx, node, logger)
 	}
 	return node.Run(ctx)
 }

@@ -20,6 +20,8 @@ import (
 // redisPort holds what a node needs to serve Redis clients.
 type redisPort struct {
 	settings.Redis
+	// address is where clients reach the listener.
+	address  string
 	listener net.Listener
 	gate     *secure.Authenticator
 	// limits and full are those of the node's other TCP port.
@@ -30,14 +32,16 @@ type redisPort struct {
 // run runs the node, and serves the port meanwhile. When ctx ends, the commands that have begun get their answers before the node stops.
 func (p redisPort) run(ctx context.Context, node *nodes.Node, logger *slog.Logger) error {
 	clocks := system.Clocks()
-	server := redis.New(redis.Config{Anonymous: p.Anonymous, Databases: int(p.Databases)}, node, clocks, logger)
+	cfg := redis.Config{Anonymous: p.Anonymous, Databases: int(p.Databases), Address: p.address, Sentinels: p.Sentinels}
+	server := redis.New(cfg, node, clocks, logger)
 	go tcp.ServePort(p.listener, tcp.PortConfig{
-		Plain: p.Plain, Anonymous: p.Anonymous != "", From: p.From,
+		Plain: p.Plain, TLS12: p.TLS12, Anonymous: p.Anonymous != "", From: p.From,
 		Proxies: p.limits.Proxies, MaxSockets: p.limits.MaxSockets, HandshakeTimeout: p.limits.HandshakeTimeout,
 	}, tcp.PortDeps{
 		Auth: p.gate, Clock: clocks.Mono, Serve: func(v *secure.GatewayConn) { server.Serve(v) }, Refusal: redisRefusal, Full: p.full,
 	})
-	logger.Info("the Redis port is open", "address", p.listener.Addr().String(), "plain", p.Plain, "anonymous", p.Anonymous)
+	logger.Info("the Redis port is open", "address", p.listener.Addr().String(), "plain", p.Plain, "anonymous", p.Anonymous,
+		"advertise", p.address)
 	if warning := p.Warning(); warning != "" {
 		logger.Warn(warning)
 	}

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"log/slog"
@@ -92,6 +93,7 @@ func (b *bed) serve(node string, cfg Config) {
 	if old := b.servers[node]; old != nil {
 		old.Close()
 	}
+	cfg.Address = cmp.Or(cfg.Address, node+":6379")
 	b.servers[node] = New(cfg, b.Node(node), b.Clocks(), slog.New(slog.NewTextHandler(b, &slog.HandlerOptions{Level: slog.LevelError})))
 }
 

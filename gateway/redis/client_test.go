@@ -72,6 +72,8 @@ func (c *client) receive() string {
 		return "[" + strings.Join(c.receiveAll(n), " ") + "]"
 	case line[0] == '-' && c.terse:
 		return strings.Fields(line)[0]
+	case line[0] == '>':
+		return ">[" + strings.Join(c.receiveAll(n), " ") + "]"
 	case line[0] == '%':
 		return "{" + strings.Join(c.receiveAll(2*n), " ") + "}"
 	}

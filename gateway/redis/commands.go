@@ -18,41 +18,58 @@ type command struct {
 	writes bool
 	// noAuth is set if the command is allowed before authentication, and noQueue if it runs immediately inside MULTI.
 	noAuth, noQueue bool
+	// whileSubscribed is set if a client of RESP2 may send the command while it has subscriptions.
+	whileSubscribed bool
+	keys            keyPositions
 }
+
+// keyPositions says which arguments are keys, as COMMAND reports it. A last of -1 means the last argument.
+type keyPositions struct{ first, last, step int64 }
+
+var oneKey, allKeys, keysAndValues = keyPositions{1, 1, 1}, keyPositions{1, -1, 1}, keyPositions{1, -1, 2}
 
 // commands maps lower-case names to commands.
 var commands map[string]*command
 
 func init() { // scripts call commands, so a plain initializer would be an initialization cycle
 	commands = map[string]*command{
-		"get":            {arity: 2, onKeys: get},
-		"mget":           {arity: -2, onKeys: getMany},
-		"getrange":       {arity: 4, onKeys: getRange},
-		"strlen":         {arity: 2, onKeys: length},
-		"exists":         {arity: -2, onKeys: exists},
-		"type":           {arity: 2, onKeys: typeOf},
-		"lockstep.token": {arity: -2, onKeys: token},
+		"get":            {arity: 2, keys: oneKey, onKeys: get},
+		"mget":           {arity: -2, keys: allKeys, onKeys: getMany},
+		"getrange":       {arity: 4, keys: oneKey, onKeys: getRange},
+		"strlen":         {arity: 2, keys: oneKey, onKeys: length},
+		"exists":         {arity: -2, keys: allKeys, onKeys: exists},
+		"type":           {arity: 2, keys: oneKey, onKeys: typeOf},
+		"lockstep.token": {arity: -2, keys: oneKey, onKeys: token},
 
-		"set":     {arity: -3, onKeys: set, writes: true},
-		"setex":   {arity: 4, onKeys: setWith("ex"), writes: true},
-		"psetex":  {arity: 4, onKeys: setWith("px"), writes: true},
-		"getset":  {arity: 3, onKeys: getSet, writes: true},
-		"mset":    {arity: -3, onKeys: setMany, writes: true},
-		"setnx":   {arity: 3, onKeys: setNX, writes: true},
-		"msetnx":  {arity: -3, onKeys: setNX, writes: true},
-		"del":     {arity: -2, onKeys: del, writes: true},
-		"unlink":  {arity: -2, onKeys: del, writes: true},
-		"getdel":  {arity: 2, onKeys: getDel, writes: true},
-		"delex":   {arity: -2, onKeys: delIf, writes: true},
-		"delifeq": {arity: 3, onKeys: delIfEqual, writes: true},
+		"set":     {arity: -3, keys: oneKey, onKeys: set, writes: true},
+		"setex":   {arity: 4, keys: oneKey, onKeys: setWith("ex"), writes: true},
+		"psetex":  {arity: 4, keys: oneKey, onKeys: setWith("px"), writes: true},
+		"getset":  {arity: 3, keys: oneKey, onKeys: getSet, writes: true},
+		"mset":    {arity: -3, keys: keysAndValues, onKeys: setMany, writes: true},
+		"setnx":   {arity: 3, keys: oneKey, onKeys: setNX, writes: true},
+		"msetnx":  {arity: -3, keys: keysAndValues, onKeys: setNX, writes: true},
+		"del":     {arity: -2, keys: allKeys, onKeys: del, writes: true},
+		"unlink":  {arity: -2, keys: allKeys, onKeys: del, writes: true},
+		"getdel":  {arity: 2, keys: oneKey, onKeys: getDel, writes: true},
+		"delex":   {arity: -2, keys: oneKey, onKeys: delIf, writes: true},
+		"delifeq": {arity: 3, keys: oneKey, onKeys: delIfEqual, writes: true},
 
-		"ttl":       {arity: 2, onKeys: timeToLive(time.Second)},
-		"pttl":      {arity: 2, onKeys: timeToLive(time.Millisecond)},
-		"expire":    {arity: -3, onKeys: expire("ex"), writes: true},
-		"pexpire":   {arity: -3, onKeys: expire("px"), writes: true},
-		"expireat":  {arity: -3, onKeys: expire("exat"), writes: true},
-		"pexpireat": {arity: -3, onKeys: expire("pxat"), writes: true},
-		"persist":   {arity: 2, onKeys: persist, writes: true},
+		"incr":   {arity: 2, keys: oneKey, onKeys: increment(+1), writes: true},
+		"incrby": {arity: 3, keys: oneKey, onKeys: increment(+1), writes: true},
+		"decr":   {arity: 2, keys: oneKey, onKeys: increment(-1), writes: true},
+		"decrby": {arity: 3, keys: oneKey, onKeys: increment(-1), writes: true},
+
+		"scan":   {arity: -2, onConn: replying((*conn).scan)},
+		"keys":   {arity: 2, onConn: replying((*conn).listKeys)},
+		"dbsize": {arity: 1, onConn: replying((*conn).countKeys)},
+
+		"ttl":       {arity: 2, keys: oneKey, onKeys: timeToLive(time.Second)},
+		"pttl":      {arity: 2, keys: oneKey, onKeys: timeToLive(time.Millisecond)},
+		"expire":    {arity: -3, keys: oneKey, onKeys: expire("ex"), writes: true},
+		"pexpire":   {arity: -3, keys: oneKey, onKeys: expire("px"), writes: true},
+		"expireat":  {arity: -3, keys: oneKey, onKeys: expire("exat"), writes: true},
+		"pexpireat": {arity: -3, keys: oneKey, onKeys: expire("pxat"), writes: true},
+		"persist":   {arity: 2, keys: oneKey, onKeys: persist, writes: true},
 		"time":      {arity: 1, onKeys: timeOfDay},
 
 		"eval":    {arity: -3, onKeys: eval((*conn).compile)},
@@ -62,15 +79,22 @@ func init() { // scripts call commands, so a plain initializer would be an initi
 		"multi":   {arity: 1, onConn: replying((*conn).begin), noQueue: true},
 		"exec":    {arity: 1, onConn: (*conn).exec, noQueue: true},
 		"discard": {arity: 1, onConn: replying((*conn).discard), noQueue: true},
-		"watch":   {arity: -2, onConn: replying((*conn).watch), noQueue: true},
+		"watch":   {arity: -2, keys: allKeys, onConn: replying((*conn).watch), noQueue: true},
 		"unwatch": {arity: 1, onConn: replying((*conn).unwatch)},
+
+		"sentinel":     {arity: -2, onConn: (*conn).sentinel},
+		"role":         {arity: 1, onConn: replying((*conn).role)},
+		"subscribe":    {arity: -2, onConn: subscribe(byName), whileSubscribed: true},
+		"psubscribe":   {arity: -2, onConn: subscribe(byPattern), whileSubscribed: true},
+		"unsubscribe":  {arity: -1, onConn: unsubscribe(byName), whileSubscribed: true},
+		"punsubscribe": {arity: -1, onConn: unsubscribe(byPattern), whileSubscribed: true},
 
 		"hello":   {arity: -1, onConn: (*conn).hello, noAuth: true},
 		"auth":    {arity: -2, onConn: replying((*conn).auth), noAuth: true},
-		"quit":    {arity: -1, onConn: replying((*conn).quit), noAuth: true, noQueue: true},
+		"quit":    {arity: -1, onConn: replying((*conn).quit), noAuth: true, noQueue: true, whileSubscribed: true},
 		"select":  {arity: 2, onConn: replying((*conn).selectDB)},
 		"client":  {arity: -2, onConn: replying((*conn).client)},
-		"command": {arity: -1, onConn: (*conn).commandInfo},
+		"command": {arity: -1, onConn: replying((*conn).commandInfo)},
 		"info":    {arity: -1, onKeys: info},
 		"ping":    {arity: -1, onKeys: ping},
 		"echo":    {arity: 2, onKeys: ping},
@@ -100,7 +124,7 @@ func callOf(args []string) call {
 	var invalid error
 	switch found := commands[string(name)]; {
 	case found == nil:
-		invalid = errUnknown("command", args[0])
+		invalid = errUnknownCommand(args[0])
 	case len(args) != found.arity && (found.arity > 0 || len(args) < -found.arity):
 		invalid = errArity(args[0])
 	default:
@@ -117,7 +141,7 @@ func invalidCall(invalid error) call {
 
 // replying adapts a function that returns its reply to command.onConn.
 func replying(execute func(*conn, []string) (reply, error)) func(*conn, []string) {
-	return func(c *conn, args []string) { c.out.reply(replyOrError(execute(c, args))) }
+	return func(c *conn, args []string) { c.send([]reply{replyOrError(execute(c, args))}) }
 }
 
 func replyOrError(r reply, err error) reply {

@@ -8,12 +8,22 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
 	"lockstep/nodes/serve"
 )
 
 // maxBatchRounds is how many round trips a batch of pipelined commands gets before it is split. Otherwise one contended key
 // would delay all of them.
 const maxBatchRounds = 3
+
+const (
+	// maxBatchKeys bounds the keys of commands that share a transaction. A single command may use more, and then pays for their memory.
+	maxBatchKeys = engine.MaxLocksAtOnce
+	// maxKeyBytes bounds the memory of a key's path and value.
+	maxKeyBytes = engine.MaxPathBytes + engine.MaxValueBytes
+	// prefetchAfter is how many keys a script must have read before prefetch reads the others.
+	prefetchAfter = 4
+)
 
 // pipeline executes commands on keys, and replies to them. As many as possible share a transaction, and therefore a log entry.
 func (c *conn) pipeline(calls []call) {
@@ -100,10 +110,30 @@ func (c *conn) submit(alone bool, deadline time.Time) (*lockstepv1.NodeFrame, er
 	if t.readTTL && t.guessed() {
 		changes = false // no condition can verify a guessed TTL, so read first
 	}
+	if t.prefetch() {
+		changes = false
+	}
+	if len(t.keys) > maxBatchKeys {
+		if err := c.reserveForCommand(t.bytes + len(t.keys)*maxKeyBytes); err != nil {
+			return nil, err
+		}
+	}
 	if changes && t.isAcquire() {
 		return c.acquire(alone, deadline)
 	}
 	return c.ask(t.request(changes), changes, deadline)
+}
+
+// prefetch adds all KEYS of a script to the last run, if the script keeps finding new keys. It reports whether it has added any.
+// A script that looks for the first free key of many would otherwise need a round trip for each.
+func (t *txn) prefetch() bool {
+	used := len(t.keys)
+	if len(t.replies) == 1 && len(t.known) >= prefetchAfter && t.guessed() {
+		for _, name := range t.declared {
+			t.key(name)
+		}
+	}
+	return len(t.keys) > used
 }
 
 // request builds the request for the last run. Without changes, it is a read. request sorts t.keys into the order of the answer.

@@ -24,6 +24,7 @@ var forms = []string{
 	"<GET|GETDEL|STRLEN|TYPE|PERSIST|DEL> K", "<DEL|UNLINK|EXISTS|MGET> K K <K|>", "<SETNX|GETSET> K V", "<MSET|MSETNX> K V K <V|V|>",
 	"SETEX K <1000|0|-1|01|+1> V", "PSETEX K 4000000 V", "GETRANGE K <0|1|-1|-9|9|x> <0|2|-1|-2|-9|9>", "<PING|ECHO|GET|NOSUCH> <|V|V V>",
 	"EXPIRE K <1000|2000|0|-1|1.5|9223372036854775807> <|NX|XX|NX XX|GT LT>", "EXPIRE K <500 GT|9000 XX LT|0 LT>", "<P|>EXPIREAT K 1",
+	"<INCR|DECR> K", "<INCRBY|DECRBY> K <0|5|-7|x|9223372036854775807|-9223372036854775808>", `SET K <7|-1|01|-0|" 1"> <|EX 1000>`,
 	"EVAL " + release + " 1 K V", "EVAL `return {KEYS, ARGV}` <0|1|2|3|-1|x> K V",
 	"EVAL `local s = redis.call('ttl', KEYS[1]) return math.min(s, math.abs(math.ceil(s / 1000)) + 1)` 1 K",
 	"EVAL `return {redis.pcall('<get|del|persist|set>', KEYS[1]), redis.pcall('<set|setnx|getset>', KEYS[2], ARGV[1])}` 2 K K V",

@@ -54,10 +54,13 @@ type conn struct {
 	authFailures int
 	// name is set by CLIENT SETNAME. label describes the client in listings.
 	name, label string
-	db          int
-	multi       multi
-	txn         txn
-	polling     polling
+	// libName and libVersion are set by CLIENT SETINFO.
+	libName, libVersion string
+	subscriptions       []subscription
+	db                  int
+	multi               multi
+	txn                 txn
+	polling             polling
 
 	// secret identifies the last request, so that the engine recognizes its retries. It starts at random, and each request increments it.
 	secret [16]byte
@@ -217,6 +220,8 @@ func (c *conn) execute(calls []call) int {
 	case c.inOutage():
 		c.out.reply(failure(errOutage))
 	case c.login == nil && !c.allowUnauthenticated(first):
+	case len(c.subscriptions) > 0 && !c.out.resp3 && !first.whileSubscribed:
+		c.out.reply(replyToSubscriber(first))
 	case c.multi.open && !first.noQueue:
 		c.out.reply(c.enqueue(first))
 	case first.onConn != nil:

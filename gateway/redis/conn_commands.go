@@ -3,7 +3,10 @@ package redis
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
+	"time"
 )
 
 // These commands concern the connection or the server, not keys.
@@ -67,15 +70,40 @@ func (c *conn) client(args []string) (reply, error) {
 		return bulk(c.name), nil
 	case is(args[1], "id"):
 		return integer(c.id), nil
-	case is(args[1], "setinfo"), is(args[1], "no-evict"), is(args[1], "no-touch"):
-		return ok, nil
+	case is(args[1], "setinfo") && len(args) == 4:
+		return ok, c.setInfo(args[2], args[3])
+	case is(args[1], "info"):
+		const format = "id=%d addr=%s name=%s db=%d user=%s lib-name=%s lib-ver=%s\n"
+		return bulk(fmt.Sprintf(format, c.id, c.socket.RemoteAddr(), c.name, c.db, c.principal(), c.libName, c.libVersion)), nil
 	}
 	return null, errUnknown("subcommand", args[1])
 }
 
-func (c *conn) rename(name string) error {
+func (c *conn) setInfo(attribute, value string) error {
+	if err := checkName(value); err != nil {
+		return err
+	}
+	switch {
+	case is(attribute, "lib-name"):
+		c.libName = strings.Clone(value)
+	case is(attribute, "lib-ver"):
+		c.libVersion = strings.Clone(value)
+	default:
+		return errSyntax
+	}
+	return nil
+}
+
+func checkName(name string) error {
 	if len(name) > maxName || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return fmt.Errorf("ERR Client names cannot contain spaces or special characters, or have more than %d bytes", maxName)
+	}
+	return nil
+}
+
+func (c *conn) rename(name string) error {
+	if err := checkName(name); err != nil {
+		return err
 	}
 	c.setName(strings.Clone(name))
 	return nil
@@ -111,16 +139,38 @@ func (c *conn) rejectHTTP([]string) {
 	c.socket.Report(c.out.failed)
 }
 
-// commandInfo is COMMAND. It returns an empty list, which clients of a standalone server accept.
-func (c *conn) commandInfo(args []string) {
+// commandInfo is COMMAND [COUNT | INFO [name ...]].
+func (c *conn) commandInfo(args []string) (reply, error) {
 	switch {
-	case len(args) > 1 && is(args[1], "count"):
-		c.out.reply(integer(0))
-	case len(args) > 1 && is(args[1], "docs"):
-		c.out.pairs()
-	default:
-		c.out.reply(array())
+	case len(args) == 2 && is(args[1], "count"):
+		return integer(int64(len(commands))), nil
+	case len(args) > 1 && !is(args[1], "info"):
+		return null, errUnknown("subcommand", args[1])
 	}
+	names := args[min(2, len(args)):]
+	if len(names) == 0 {
+		names = slices.Sorted(maps.Keys(commands))
+	}
+	c.work += costPerCommand * time.Duration(len(names))
+	described := make([]reply, len(names))
+	for i, name := range names {
+		described[i] = describeCommand(strings.ToLower(name))
+	}
+	return array(described...), nil
+}
+
+// describeCommand returns the name, arity, flags, key positions and ACL categories of a command, or null.
+func describeCommand(name string) reply {
+	c, flags := commands[name], array()
+	switch {
+	case c == nil:
+		return null
+	case c.writes:
+		flags = array(status("write"))
+	case c.keys.first != 0:
+		flags = array(status("readonly"))
+	}
+	return array(bulk(name), integer(int64(c.arity)), flags, integer(c.keys.first), integer(c.keys.last), integer(c.keys.step), array())
 }
 
 // sections is the output of INFO. Every node reports itself as a master without replicas: it accepts writes, and Dapr rejects a

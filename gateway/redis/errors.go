@@ -20,16 +20,18 @@ var (
 	errBusy        = errors.New("TRYAGAIN your principal's scripts have used up its share of this node, and the command was not executed")
 	errAfterToken  = errors.New("ERR call LOCKSTEP.TOKEN last: a script must not write or fail after reading the token of a new key")
 
-	errSyntax       = errors.New("ERR syntax error")
-	errInteger      = errors.New("ERR value is not an integer or out of range")
-	errNoAuth       = errors.New("NOAUTH Authentication required. Log in with a password from `lockstep passwords issue`")
-	errNoPerm       = errors.New("NOPERM")
-	errNoScript     = errors.New("NOSCRIPT No matching script. Please use EVAL")
-	errValueTooLong = fmt.Errorf("ERR the value has more than %d bytes: %s", engine.MaxValueBytes, onlyLocks)
-	errTooManyKeys  = fmt.Errorf("ERR a command, a script or a transaction may use at most %d keys: %s", engine.MaxLocksAtOnce, onlyLocks)
-	errTooManySteps = fmt.Errorf("ERR this transaction takes too many steps: %s", onlyLocks)
-	errContended    = errors.New("TRYAGAIN others keep changing these keys, and the command was not executed: try again")
-	errTokenLost    = errors.New("ERR the keys were changed, but the token is not known: a new key is already gone, " +
+	errSyntax        = errors.New("ERR syntax error")
+	errInteger       = errors.New("ERR value is not an integer or out of range")
+	errNoAuth        = errors.New("NOAUTH Authentication required. Log in with a password from `lockstep passwords issue`")
+	errNoPerm        = errors.New("NOPERM")
+	errNoScript      = errors.New("NOSCRIPT No matching script. Please use EVAL")
+	errValueTooLong  = fmt.Errorf("ERR the value has more than %d bytes: %s", engine.MaxValueBytes, onlyLocks)
+	errTooManyKeys   = fmt.Errorf("ERR a command, a script or a transaction may use at most %d keys: %s", engine.MaxKeysAtOnce, onlyLocks)
+	errTooManyValues = fmt.Errorf("ERR a command, a script or a transaction may set at most %d keys: %s", engine.MaxLocksAtOnce, onlyLocks)
+	errOverflow      = errors.New("ERR increment or decrement would overflow")
+	errTooManySteps  = fmt.Errorf("ERR this transaction takes too many steps: %s", onlyLocks)
+	errContended     = errors.New("TRYAGAIN others keep changing these keys, and the command was not executed: try again")
+	errTokenLost     = errors.New("ERR the keys were changed, but the token is not known: a new key is already gone, " +
 		"or the script's changes depend on the token. Take the lock again")
 	// errInDoubt and errNoLeader are the prefixes for requests that ran out of time. More clients retry after LOADING than after
 	// TRYAGAIN, so LOADING is used only when a retry is safe.
@@ -53,6 +55,36 @@ func errUnknown(kind, name string) error {
 	return fmt.Errorf("ERR unknown %s '%.64s': %s", kind, strings.ToValidUTF8(name, "?"), onlyLocks)
 }
 
+// The advice for the users of lock libraries that need more than keys.
+const (
+	insteadOfLists = "A library that wakes waiters through a list cannot free its locks here: " +
+		"replace python-redis-lock with the Lock of redis-py"
+	insteadOfMessages = "A library that wakes waiters with messages cannot free its locks here: replace redis-lock-py with the Lock of " +
+		"redis-py, simple-redis-mutex with the Mutex of redis-semaphore, and PUB_SUB_LOCK of Spring with SPIN_LOCK"
+	insteadOfHashes     = "There are no hashes: replace the locks of Redisson with ShedLock, or with leases of the HTTP API"
+	insteadOfSortedSets = "There are no sorted sets: replace Symfony Lock with leases of the HTTP API, " +
+		"and the Semaphore of redis-semaphore with Lockstep's own client"
+	insteadOfCluster = "Replace the client for Redis Cluster with one for Sentinel"
+)
+
+// errUnknownCommand names a replacement for the lock libraries that are known to send the command.
+func errUnknownCommand(name string) error {
+	err := errUnknown("command", name)
+	switch {
+	case option(name, "lpush", "rpush", "blpop", "brpop") != "":
+		return fmt.Errorf("%w. %s", err, insteadOfLists)
+	case option(name, "publish", "spublish", "ssubscribe") != "":
+		return fmt.Errorf("%w. %s", err, insteadOfMessages)
+	case option(name, "hset", "hget", "hexists", "hincrby") != "":
+		return fmt.Errorf("%w. %s", err, insteadOfHashes)
+	case option(name, "zadd", "zscore", "zremrangebyscore") != "":
+		return fmt.Errorf("%w. %s", err, insteadOfSortedSets)
+	case is(name, "cluster"):
+		return fmt.Errorf("%w. %s", err, insteadOfCluster)
+	}
+	return err
+}
+
 func errBlocked(path string) error {
 	return fmt.Errorf("ERR the lock is held or waited for through another protocol: `lockstep explain %s` says by whom", path)
 }
@@ -67,7 +99,8 @@ func errRefused(r *lockstepv1.Refusal) error {
 	case reason == lockstepv1.Reason_REASON_HELD:
 		return errors.New("ERR the key cannot be overwritten while a client of another protocol is waiting for its lock: delete the key")
 	case reason == lockstepv1.Reason_REASON_LEASE_ENDED:
-		return errors.New("ERR the key has expired, or the cluster was restored: stop the work, and delete the key")
+		return errors.New("ERR the key has expired, or the cluster was restored: stop the work, and delete the key. " +
+			"If it is a fencing counter, first read 'Counters' in docs/redis.md")
 	case reason == lockstepv1.Reason_REASON_MOVING:
 		return fmt.Errorf("%w: %s", errMoving, r.GetDetail())
 	case reason == lockstepv1.Reason_REASON_MOVED:

@@ -25,7 +25,8 @@ func eval(find func(*conn, string) (*lua.Script, error)) func(*txn, []string) (r
 		s, err := find(t.conn, args[1])
 		r := null
 		if err == nil {
-			r, err = t.interpret(s, args[3:3+keys], args[3+keys:])
+			t.declared = args[3 : 3+keys]
+			r, err = t.interpret(s, t.declared, args[3+keys:])
 		} else {
 			t.batching = max(t.batching, batchLast) // a later command could load the script for the next run
 		}
@@ -78,7 +79,7 @@ func (t *txn) runScript(s *lua.Script, class lua.Class, keys, args []string) (re
 		}
 	}
 	t.bytes += used.Bytes // a short reply or value can keep a long string alive
-	if full := t.conn.reserveForScripts(t.bytes); full != nil {
+	if full := t.conn.reserveForCommand(t.bytes); full != nil {
 		t.exceed(full)
 	}
 	return r, err
@@ -102,7 +103,7 @@ func (t *txn) fromScript(c call) reply {
 		return replyOrError(ok, t.conn.server.selectDB(&t.db, c.args[1]))
 	case c.onKeys == nil:
 		return failure(errNotInScript)
-	case len(c.args) > 1+2*engine.MaxLocksAtOnce: // the step limit cannot interrupt a command
+	case len(c.args) > 1+engine.MaxKeysAtOnce: // the step limit cannot interrupt a command
 		return failure(errTooManyKeys)
 	case c.writes && t.noWrites:
 		return failure(errors.New("ERR Write commands are not allowed from read-only scripts"))

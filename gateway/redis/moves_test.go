@@ -82,7 +82,7 @@ func TestOldClusterNamesTheNewOneAndKnowsNoKey(t *testing.T) {
 		require.Equal(t, "+OK", b.dial("a", b.Leader()).do("SET k v NX"))
 		for _, command := range []string{
 			"SET k w NX", "SET k w XX", "GET k", "MGET k l", "EXISTS k", "TTL k", "TYPE k", "DEL k", "EXPIRE k 9", "WATCH k", "LOCKSTEP.TOKEN k",
-			"EVAL " + release + " 1 k v", "EVAL `redis.pcall('get', 'k') return 0` 0",
+			"EVAL " + release + " 1 k v", "EVAL `redis.pcall('get', 'k') return 0` 0", "INCR k", "SCAN 0", "KEYS *", "DBSIZE",
 		} {
 			c := a.dial("a", a.Followers()[0])
 			for _, reply := range c.pipeline(command, command) {

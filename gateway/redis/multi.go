@@ -127,13 +127,13 @@ func (c *conn) watch(args []string) (reply, error) {
 				more = append(more, *k)
 			}
 		}
-		if len(m.watched)+len(more) > engine.MaxLocksAtOnce {
+		if len(m.watched)+len(more) > engine.MaxKeysAtOnce {
 			return null, errTooManyKeys
 		}
 		return ok, nil
 	})
 	if r.Kind != lua.Error {
-		r = replyOrError(r, c.reserveForMulti(len(more)*(engine.MaxPathBytes+engine.MaxValueBytes)))
+		r = replyOrError(r, c.reserveForMulti(len(more)*maxKeyBytes))
 	}
 	if r.Kind == lua.Error {
 		m.aborted = true // an EXEC that is already pipelined must not delete another client's lock

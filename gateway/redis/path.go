@@ -3,11 +3,16 @@ package redis
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"net/url"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"lockstep/engine"
 )
+
+// namespace is the lock above all databases.
+const namespace = "/redis"
 
 // longKeyPrefix is how many bytes of an overlong path are kept before the hash.
 const longKeyPrefix = 128
@@ -20,7 +25,7 @@ const longKeyPrefix = 128
 func Path(db int, key string) string {
 	const digits = "0123456789ABCDEF"
 	var buf [longKeyPrefix]byte
-	path := append(strconv.AppendInt(append(buf[:0], "/redis/"...), int64(db), 10), '/')
+	path := append(strconv.AppendInt(append(buf[:0], namespace+"/"...), int64(db), 10), '/')
 	if key == "" {
 		return string(path) + "%"
 	}
@@ -42,4 +47,10 @@ func Path(db int, key string) string {
 		}
 	}
 	return string(path)
+}
+
+// keyOf is the inverse of Path. It returns false for the path of an overlong key, and for a path that belongs to no key.
+func keyOf(db int, path string) (key string, found bool) {
+	key, _ = url.PathUnescape(path[strings.LastIndexByte(path, '/')+1:]) // an error leaves the empty key, which is right for "%"
+	return key, Path(db, key) == path
 }

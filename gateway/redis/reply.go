@@ -23,6 +23,14 @@ func bulk(text string) reply     { return reply{Kind: lua.Bulk, Text: text} }
 func integer(n int64) reply      { return reply{Kind: lua.Integer, Int: n} }
 func array(items ...reply) reply { return reply{Kind: lua.Array, Items: items} }
 
+func bulks(texts ...string) []reply {
+	all := make([]reply, len(texts))
+	for i, text := range texts {
+		all[i] = bulk(text)
+	}
+	return all
+}
+
 // failure returns the reply for an error whose text begins with the code that clients read.
 func failure(err error) reply { return reply{Kind: lua.Error, Text: err.Error()} }
 
@@ -107,6 +115,26 @@ func (w *writer) pairs(items ...reply) {
 		return
 	}
 	w.buffer = append(w.buffer, "%"+strconv.Itoa(len(items)/2)+"\r\n"...)
+	for i := range items {
+		w.encode(items[i])
+	}
+}
+
+// records writes an array, each of whose elements is written as by pairs.
+func (w *writer) records(all ...[]reply) {
+	w.buffer = redcon.AppendArray(w.buffer, len(all))
+	for _, items := range all {
+		w.pairs(items...)
+	}
+}
+
+// push writes a notification: as a push in RESP3, and as an array in RESP2.
+func (w *writer) push(items ...reply) {
+	kind := "*"
+	if w.resp3 {
+		kind = ">"
+	}
+	w.buffer = append(w.buffer, kind+strconv.Itoa(len(items))+"\r\n"...)
 	for i := range items {
 		w.encode(items[i])
 	}

@@ -48,6 +48,10 @@ type Config struct {
 	Anonymous string
 	// Databases is the number of databases that SELECT accepts. 0 means DefaultDatabases.
 	Databases int
+	// Address is the host and port at which clients reach this node. Without it, the Server does not answer as a Sentinel.
+	Address string
+	// Sentinels lists such addresses of the cluster's nodes. It may include Address, and may be empty.
+	Sentinels []string
 }
 
 // Server serves RESP2 and RESP3. Its methods may be called from any goroutine.

@@ -42,7 +42,7 @@ const (
 	batchAnywhere batching = iota
 	// batchLast means that no command may follow it.
 	batchLast
-	// batchAlone means that it has failed, possibly because of the commands before it. It gets a transaction of its own.
+	// batchAlone means that it gets a transaction of its own: it has many keys, or has failed, possibly because of the commands before it.
 	batchAlone
 )
 
@@ -70,10 +70,12 @@ type txn struct {
 
 // runState is the part of a txn that each run starts afresh.
 type runState struct {
-	// keys holds every key that the run has read or written, at most engine.MaxLocksAtOnce.
+	// keys holds every key that the run has read or written, at most engine.MaxKeysAtOnce.
 	//
 	// Invariant: the replies depend on no other key. Each of them becomes a condition of the request to the leader.
 	keys []key
+	// declared holds the KEYS of the last script.
+	declared []string
 	// replies holds one reply for each command that is part of the transaction.
 	replies []reply
 	// saved is the stack of savepoints; see save. It is empty between commands.
@@ -107,6 +109,7 @@ func (t *txn) run(calls []call) {
 		t.commandState = commandState{before: append(t.before[:0], t.keys...)}
 		usedPlaceholder := t.usedPlaceholder
 		r, err := c.onKeys(t, c.args)
+		t.checkSize()
 		if i > 0 && (t.batching == batchAlone || t.undoesGrant()) {
 			t.keys = append(t.keys[:0], t.before...)
 			t.usedPlaceholder = usedPlaceholder
@@ -126,6 +129,23 @@ func (t *txn) run(calls []call) {
 		if t.full() {
 			return
 		}
+	}
+}
+
+// checkSize gives a command with many keys a transaction of its own, and makes it fail if it creates too many.
+func (t *txn) checkSize() {
+	if len(t.keys) <= maxBatchKeys {
+		return
+	}
+	t.batching = batchAlone
+	created := 0
+	for i := range t.keys {
+		if t.keys[i].action == put {
+			created++
+		}
+	}
+	if created > engine.MaxLocksAtOnce {
+		t.exceed(errTooManyValues)
 	}
 }
 
@@ -206,7 +226,7 @@ func (t *txn) keyAt(path string) *key {
 	if k := find(t.keys, path); k != nil {
 		return k
 	}
-	if len(t.keys) == engine.MaxLocksAtOnce {
+	if len(t.keys) == engine.MaxKeysAtOnce {
 		t.exceed(errTooManyKeys)
 		return new(key)
 	}

@@ -17,6 +17,7 @@ const (
 	costPerByte       = 5 * time.Nanosecond
 	costPerStep       = 40 * time.Nanosecond
 	costPerSourceByte = 400 * time.Nanosecond // compiling, in the worst case
+	costPerLock       = 2 * time.Microsecond  // in a listing
 	costPerLogin      = 100 * time.Microsecond
 
 	// A request earns creditPerKey for each of its keys. That covers three runs of stepsPerKey.
@@ -29,8 +30,8 @@ const (
 type debt struct {
 	// work is the estimated CPU time that is not charged yet. A negative value is a credit, of at most maxCredit.
 	work time.Duration
-	// scriptBytes is the memory charged to the principal for the scripts of the current transaction.
-	scriptBytes int
+	// commandBytes is the memory charged to the principal for the scripts of the current transaction, or for its many keys.
+	commandBytes int
 	// heavyDeadline is when the current transaction stops waiting to run heavy tasks. It is zero before the first one.
 	heavyDeadline time.Time
 }
@@ -48,29 +49,34 @@ func (d *debt) due(threshold time.Duration) (work time.Duration) {
 	return work
 }
 
-// payDebt runs between transactions. It releases the scripts' memory, and charges the CPU time to the principal. It blocks while
+// payDebt runs between transactions. It releases the command's memory, and charges the CPU time to the principal. It blocks while
 // the principal is over its share.
 func (c *conn) payDebt() {
-	if c.scriptBytes > 0 {
-		c.reserve(-c.scriptBytes)
+	if c.commandBytes > 0 {
+		c.reserve(-c.commandBytes)
 	}
 	c.debt = debt{work: c.work + c.out.work()}
 	switch {
 	case c.work < maxDebt:
 	case c.login != nil:
-		c.out.flush() // do not delay the replies: a lock's TTL is already running
-		c.login.account.Work(c.server.running, func() time.Duration { return c.due(maxDebt) })
+		c.payWork()
 	case c.work > maxCredit && !c.closing:
 		c.dropUnauthenticated()
 	}
 }
 
-// reserveForScripts raises the memory that is charged for scripts to bytes, until payDebt.
-func (c *conn) reserveForScripts(bytes int) (err error) {
-	if bytes > max(c.scriptBytes, bufferSize) {
-		err = c.login.reserve(bytes - c.scriptBytes)
+// payWork charges the CPU time to the principal, and blocks while that is over its share.
+func (c *conn) payWork() {
+	c.out.flush() // do not delay the replies: a lock's TTL is already running
+	c.login.account.Work(c.server.running, func() time.Duration { return c.due(maxDebt) })
+}
+
+// reserveForCommand raises the memory that is charged for the current command to bytes, until payDebt.
+func (c *conn) reserveForCommand(bytes int) (err error) {
+	if bytes > max(c.commandBytes, bufferSize) {
+		err = c.login.reserve(bytes - c.commandBytes)
 		if err == nil {
-			c.scriptBytes = bytes
+			c.commandBytes = bytes
 		}
 	}
 	return err

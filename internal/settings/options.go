@@ -39,6 +39,11 @@ func options(s *Settings) *pflag.FlagSet {
 		"addresses of trusted load balancers; their TCP connections to listen and redis.listen must begin with a PROXY header; empty: none")
 	f.StringVar(&s.Redis.Listen, "redis-listen", s.Redis.Listen,
 		"TCP address for Redis lock clients; uses TLS with the node's certificate; empty: disabled")
+	f.StringVar(&s.Redis.Advertise, "redis-advertise", s.Redis.Advertise,
+		"address of this node that Sentinel clients get; empty: redis.listen, with the host of advertise in place of 0.0.0.0")
+	f.Var((*addresses)(&s.Redis.Sentinels), "redis-sentinels",
+		"Redis addresses of all nodes, for Sentinel clients that ask for the others; empty: clients keep their own list")
+	f.VarPF((*boolean)(&s.Redis.TLS12), "redis-tls12", "", "also accept TLS 1.2 on the Redis port").NoOptDefVal = "true"
 	f.VarPF((*boolean)(&s.Redis.Plain), "redis-plain", "", "also accept clients without TLS on the Redis port").NoOptDefVal = "true"
 	f.StringVar(&s.Redis.Anonymous, "redis-anonymous", s.Redis.Anonymous,
 		"principal of Redis clients without password or certificate; needs a loopback address or redis.from; empty: they must log in")

@@ -2,8 +2,11 @@ package settings
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 
 	"lockstep/transport/certs"
@@ -16,10 +19,26 @@ const MaxDatabases = 1 << 16
 type Redis struct {
 	// Listen is empty if the node has no such port.
 	Listen    string
+	Advertise string
+	Sentinels []string
+	TLS12     bool
 	Plain     bool
 	Anonymous string
 	From      []netip.Prefix
 	Databases uint64
+}
+
+// RedisAddress returns the address at which clients reach the Redis port. The settings must be valid, and have such a port.
+func (s *Settings) RedisAddress() string {
+	if s.Redis.Advertise != "" {
+		return s.Redis.Advertise
+	}
+	host, service, _ := net.SplitHostPort(s.Redis.Listen)
+	if Anywhere(host) {
+		host, _, _ = net.SplitHostPort(s.AdvertiseAddress())
+	}
+	port, _ := net.LookupPort("tcp", service)
+	return net.JoinHostPort(host, strconv.Itoa(port))
 }
 
 // Warning returns what an operator must know about valid settings, or "".
@@ -39,6 +58,12 @@ func (c *checker) redis() {
 	c.check("redis.listen", !samePort(r.Listen, l.Listen), "uses the same port as listen: choose another one, such as 6379")
 	c.check("redis.listen", !samePort(r.Listen, l.Admin.Listen), "uses the same port as admin.listen: choose another one, such as 6379")
 	c.check("redis.databases", r.Databases >= 1 && r.Databases <= MaxDatabases, "%d is outside the range 1 to %d", r.Databases, MaxDatabases)
+	if r.Advertise != "" {
+		c.dialable("redis.advertise", r.Advertise)
+	}
+	for _, address := range r.Sentinels {
+		c.dialable("redis.sentinels", address)
+	}
 	if r.Anonymous == "" {
 		return
 	}
@@ -50,6 +75,22 @@ func (c *checker) redis() {
 		"anyone who reaches %s would act as %q: list the networks that may connect in redis.from, "+
 			"or leave it out and use `lockstep passwords issue`", r.Listen, r.Anonymous)
 }
+
+func (c *checker) dialable(key, address string) {
+	host, port, _ := net.SplitHostPort(address)
+	number, err := strconv.ParseUint(port, 10, 16)
+	c.check(key, err == nil && number != 0 && !Anywhere(host), "clients cannot connect to %q: use host:port, such as 10.0.0.1:6379", address)
+}
+
+// addresses lists hosts with their ports.
+type addresses []string
+
+func (v *addresses) Set(s string) error {
+	*v = slices.Collect(strings.FieldsSeq(strings.ReplaceAll(s, ",", " ")))
+	return nil
+}
+func (v *addresses) String() string { return strings.Join(*v, ",") }
+func (v *addresses) Type() string   { return "host:port,..." }
 
 var switchWord = regexp.MustCompile(`^(?i:true|false|yes|no|on|off|none|0|1)$`)
 

@@ -148,6 +148,8 @@ func TestValidate(t *testing.T) {
 		{"Redis for everybody", "log:", "redis: {listen: ':6379', anonymous: app}\nlog:", "may connect in redis.from"},
 		{"Redis as a node", "log:", "redis: {listen: 'localhost:6379', anonymous: node/n1}\nlog:", "are reserved for nodes"},
 		{"anonymous as a switch", "log:", "redis: {listen: 'localhost:6379', anonymous: false}\nlog:", "is not a Boolean option"},
+		{"Redis at no host", "log:", "redis: {listen: ':6379', advertise: '0.0.0.0:6379'}\nlog:", "redis.advertise: clients cannot connect"},
+		{"Sentinel without a port", "log:", "redis: {listen: ':6379', sentinels: [a]}\nlog:", "redis.sentinels: clients cannot connect"},
 		{"no databases", "log:", "redis: {listen: ':6379', databases: 0}\nlog:", "redis.databases: 0 is outside the range"},
 		{"admin key without certificate", "log:", "admin:\n  key: k.pem\nlog:", "admin.certificate: is missing, but admin.key is set"},
 		{"admin certificate without key", "log:", "admin:\n  certificate: c.pem\nlog:", "admin.key: is missing, but admin.certificate is set"},
@@ -161,6 +163,19 @@ func TestValidate(t *testing.T) {
 			require.ErrorIs(t, err, ErrSettings)
 			assert.Contains(t, err.Error(), c.want)
 		})
+	}
+}
+
+func TestAddressForSentinelClients(t *testing.T) {
+	for options, want := range map[string]string{
+		"listen: '0.0.0.0:6379'":                      "n1.example.com:6379",
+		"listen: '[::1]:6379'":                        "[::1]:6379",
+		"listen: ':6379', advertise: 'outside:16379'": "outside:16379",
+	} {
+		l, err := load(t, whole+"redis: {"+options+"}\n")
+		require.NoError(t, err)
+		l.Advertise = "n1.example.com:7411"
+		assert.Equal(t, want, l.RedisAddress())
 	}
 }
 

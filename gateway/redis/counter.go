@@ -1,0 +1,45 @@
+package redis
+
+import (
+	"math"
+	"strconv"
+)
+
+// increment returns INCR and INCRBY for the sign +1, and DECR and DECRBY for -1.
+//
+// A counter is an ordinary key, which each new value replaces. The engine refuses to replace a key that was restored from a backup, so
+// a restored counter stops instead of repeating numbers.
+func increment(sign int64) func(*txn, []string) (reply, error) {
+	return func(t *txn, args []string) (reply, error) {
+		if len(args) == 2 {
+			return t.add(args[1], sign)
+		}
+		amount, err := number(args[2])
+		if err != nil {
+			return null, err
+		}
+		if sign < 0 && amount == math.MinInt64 {
+			return null, errOverflow
+		}
+		return t.add(args[1], sign*amount)
+	}
+}
+
+func (t *txn) add(name string, amount int64) (_ reply, err error) {
+	k := t.key(name)
+	if k.was.blocked {
+		return null, errBlocked(k.path)
+	}
+	var old int64
+	if k.exists() {
+		old, err = number(k.get().Text)
+		if err != nil {
+			return null, err
+		}
+	}
+	sum := old + amount
+	if (sum < old) != (amount < 0) {
+		return null, errOverflow
+	}
+	return integer(sum), k.set(strconv.FormatInt(sum, 10), t.remaining(k))
+}

@@ -1,0 +1,37 @@
+package redis
+
+import (
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client/clienttest"
+)
+
+func TestCounterGivesEachNumberOnce(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		replies := make([][]string, 12)
+		var clients sync.WaitGroup
+		for i := range replies {
+			c := b.dial("a", b.Names()[i%3])
+			clients.Go(func() { replies[i] = c.oneByOne(numbered(10, "INCR fence")...) })
+		}
+		clients.Wait()
+		require.ElementsMatch(t, numbered(121, ":#")[1:], slices.Concat(replies...))
+	})
+}
+
+// The new cluster would count from 1 again.
+func TestCounterKeepsItsRangeBusy(t *testing.T) {
+	inFederation(t, func(t *testing.T, _ *clienttest.Federation, a, _ *bed) {
+		c := a.dial("a", a.Leader())
+		require.Equal(t, ":1", c.do("INCR fence"))
+		a.drainFor(5 * time.Second)
+		require.Contains(t, c.do(whereIsTheMaster), "6379", "holders must find a node during a drain")
+		require.Equal(t, ":2", c.do("INCR fence"))
+		require.Contains(t, a.request(`get_range {range {prefix: "/redis"}}`).String(), "/redis/0/fence")
+	})
+}

@@ -1,0 +1,77 @@
+package redis
+
+import "strings"
+
+// glob is a pattern of KEYS and SCAN, with *, ?, [a-z], [^a] and \. Unlike with path.Match, every pattern is valid, and matches bytes.
+type glob string
+
+// match reports whether the pattern matches the whole name. steps is its work, at most about the product of both lengths.
+func (g glob) match(name string) (matches bool, steps int) {
+	// Only the last star ever needs to match more: afterStar is the pattern behind it, and untried the name behind its match.
+	var afterStar glob
+	var untried string
+	for name != "" {
+		if strings.HasPrefix(string(g), "*") {
+			g = g[1:]
+			afterStar, untried = g, name
+			steps++
+			continue
+		}
+		accepted, rest := g.first(name[0])
+		steps += 1 + len(g) - len(rest)
+		switch {
+		case accepted:
+			g, name = rest, name[1:]
+		case untried == "":
+			return false, steps
+		default:
+			untried = untried[1:]
+			g, name = afterStar, untried
+		}
+	}
+	return strings.Trim(string(g), "*") == "", steps + len(g)
+}
+
+// first compares a byte with the first element of the pattern, which is not a star.
+func (g glob) first(b byte) (accepted bool, rest glob) {
+	switch {
+	case g == "":
+		return false, ""
+	case strings.HasPrefix(string(g), "[^"):
+		accepted, rest = g[2:].inClass(b)
+		return !accepted, rest
+	case g[0] == '[':
+		return g[1:].inClass(b)
+	case g[0] == '\\' && len(g) > 1:
+		return g[1] == b, g[2:]
+	}
+	return g[0] == '?' || g[0] == b, g[1:]
+}
+
+// inClass compares a byte with the class that ends at the next bracket, or at the end of the pattern.
+func (g glob) inClass(b byte) (accepted bool, rest glob) {
+	for g != "" && g[0] != ']' {
+		low, high, size := g[0], g[0], 1
+		if g[0] == '\\' && len(g) > 1 {
+			low, high, size = g[1], g[1], 2
+		} else if len(g) > 2 && g[1] == '-' {
+			low, high, size = min(g[0], g[2]), max(g[0], g[2]), 3
+		}
+		accepted = accepted || low <= b && b <= high
+		g = g[size:]
+	}
+	return accepted, g[min(1, len(g)):]
+}
+
+// bounds narrows a listing. The paths of all matching keys sort behind after, and begin with prefix. Both may be empty.
+func (g glob) bounds(db int) (after, prefix string) {
+	literal := string(g[:min(len(g), longKeyPrefix)])
+	// The encoding of a byte beyond ASCII depends on its neighbors, and that of a dot on the whole key.
+	if end := strings.IndexFunc(literal, func(r rune) bool { return r > '~' || strings.ContainsRune(`*?[\`, r) }); end >= 0 {
+		literal = literal[:end]
+	}
+	if len(strings.TrimLeft(literal, ".")) < 2 {
+		return "", ""
+	}
+	return Path(db, literal[:len(literal)-1]), Path(db, literal)
+}

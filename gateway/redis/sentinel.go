@@ -1,0 +1,90 @@
+package redis
+
+import (
+	"errors"
+	"net"
+	"strconv"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// Every node accepts writes, so as a Sentinel it names itself as the master. A node that cannot serve answers LOADING, and the library
+// asks its next Sentinel. Safety does not depend on these answers.
+
+// masterName is the name that SENTINEL MASTERS lists. The other subcommands accept any name.
+const masterName = "mymaster"
+
+// sentinel is SENTINEL, with the subcommands that clients use for discovery.
+func (c *conn) sentinel(args []string) {
+	if err := c.answerAsSentinel(args); err != nil {
+		c.out.reply(failure(err))
+	}
+}
+
+// answerAsSentinel writes a reply, or returns an error.
+func (c *conn) answerAsSentinel(args []string) error {
+	cfg := &c.server.cfg
+	subcommand := option(args[1], "get-master-addr-by-name", "master", "masters", "sentinels", "replicas", "slaves")
+	switch {
+	case subcommand == "" || cfg.Address == "":
+		return errUnknown("subcommand", args[1])
+	case subcommand == "masters" && len(args) != 2, subcommand != "masters" && len(args) != 3:
+		return errArity("sentinel|" + subcommand)
+	case subcommand == "sentinels":
+		c.out.records(cfg.otherSentinels()...)
+		return nil
+	case subcommand == "replicas", subcommand == "slaves":
+		c.out.records()
+		return nil
+	}
+	if err := c.checkServing(); err != nil {
+		return err
+	}
+	switch subcommand {
+	case "masters":
+		c.out.records(cfg.master(masterName))
+	case "master":
+		c.out.pairs(cfg.master(args[2][:min(len(args[2]), maxName)])...)
+	default:
+		host, port, _ := net.SplitHostPort(cfg.Address)
+		c.out.reply(array(bulk(host), bulk(port)))
+	}
+	return nil
+}
+
+// checkServing proves with a linearizable read that this node reaches a leader with a quorum, and that its cluster has the keys.
+// Like any command, it waits for the end of an election.
+func (c *conn) checkServing() error {
+	_, err := c.listLocks(&lockstepv1.ListLocks{Prefix: namespace, Limit: 1})
+	if _, limited := errors.AsType[*limitError](err); !limited && !errors.Is(err, errNoPerm) {
+		return err
+	}
+	// The refusal concerns the principal, and every other node would refuse, too.
+	if c.server.node.Ready() != nil {
+		return errOutage
+	}
+	return nil
+}
+
+func (cfg *Config) master(name string) []reply {
+	others := strconv.Itoa(len(cfg.otherSentinels()))
+	more := bulks("role-reported", "master", "config-epoch", "0", "num-slaves", "0", "num-other-sentinels", others)
+	return append(describeInstance(name, cfg.Address, "master"), more...)
+}
+
+func (cfg *Config) otherSentinels() (all [][]reply) {
+	for _, address := range cfg.Sentinels {
+		if address != cfg.Address {
+			all = append(all, describeInstance(address, address, "sentinel"))
+		}
+	}
+	return all
+}
+
+func describeInstance(name, address, flags string) []reply {
+	host, port, _ := net.SplitHostPort(address)
+	return bulks("name", name, "ip", host, "port", port, "flags", flags)
+}
+
+// role is ROLE, with which clients verify the answer of a Sentinel.
+func (*conn) role([]string) (reply, error) { return array(bulk("master"), integer(0), array()), nil }

@@ -1,0 +1,83 @@
+package redis
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client/clienttest"
+)
+
+const whereIsTheMaster = "SENTINEL get-master-addr-by-name mymaster"
+
+func TestOnlyANodeThatCanServeNamesItself(t *testing.T) {
+	for _, victim := range []func(*bed) string{(*bed).Leader, func(b *bed) string { return b.Followers()[0] }} {
+		inBed(t, func(t *testing.T, b *bed) {
+			node := victim(b)
+			b.Isolate(node)
+			asking := map[string]*client{}
+			for _, name := range b.Names() { // no node has noticed the cut yet
+				asking[name] = b.dial("a", name)
+				asking[name].send(encode(whereIsTheMaster))
+			}
+			for name, c := range asking {
+				if name == node {
+					require.Regexp(t, "^-LOADING", c.receive())
+				} else {
+					require.Equal(t, `["`+name+`" "6379"]`, c.receive())
+				}
+			}
+			require.Regexp(t, "^-LOADING", b.dial("a", node).do("SENTINEL masters"))
+			b.Net().HealAll()
+			b.Await("the node to be ready", func() bool { return b.Node(node).Ready() == nil })
+			require.Contains(t, b.dial("a", node).do(whereIsTheMaster), "6379")
+		})
+	}
+}
+
+func TestDiscoveryNeedsALoginButNeitherRightsNorQuota(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow(`quotas {principal: "a" requests: 10}`, "" /* change */)
+		b.dial("a", "n1").pipeline(numbered(64, "GET k#")...)
+		require.Equal(t, `["n1" "6379"]`, b.dial("a", "n1").do(whereIsTheMaster))
+		require.Equal(t, `["n1" "6379"]`, b.dial("stranger", "n1").do(whereIsTheMaster))
+		require.Regexp(t, "^-NOAUTH", b.dial("", "n1").do(whereIsTheMaster))
+	})
+}
+
+func TestOnlyTheOwnerOfTheKeysNamesAMaster(t *testing.T) {
+	inFederation(t, func(t *testing.T, f *clienttest.Federation, a, b *bed) {
+		require.Regexp(t, "^-LOADING .* cluster a", b.dial("a", b.Leader()).do(whereIsTheMaster))
+		f.Move(t, "/redis", "b")
+		require.Regexp(t, "^-LOADING .* cluster b", a.dial("a", a.Leader()).do(whereIsTheMaster))
+		require.Contains(t, b.dial("a", b.Leader()).do(whereIsTheMaster), "6379")
+	})
+}
+
+func TestSentinelsDescribeThemselves(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.serve("n1", Config{Address: "[::1]:1", Sentinels: []string{"[::1]:1", "b:2"}})
+		c := b.dial("a", "n1")
+		c.terse = true
+		require.Regexp(t, `^\[\["name" "mymaster" "ip" "::1" "port" "1" "flags" "master" .*-sentinels" "1"\]\]$`, c.do("SENTINEL masters"))
+		c.do("HELLO 3")
+		require.Regexp(t, `^{"name" "locks" "ip" "::1"`, c.do("SENTINEL master locks"))
+		require.Equal(t, []string{`[{"name" "b:2" "ip" "b" "port" "2" "flags" "sentinel"}]`, "[]", "-ERR", "-ERR", "-ERR", "-ERR"}, c.oneByOne(
+			"SENTINEL sentinels m", "SENTINEL replicas m", "SENTINEL master", "SENTINEL failover m", "SUBSCRIBE +sdown freed", "PSUBSCRIBE *"))
+	})
+}
+
+func TestRedisConfirmsSubscriptionsAlike(t *testing.T) {
+	theirs := newClient(startRedis(t))
+	inBed(t, func(t *testing.T, b *bed) {
+		ours := b.dial("a", "n1")
+		ours.terse, theirs.terse = true, true
+		for _, hello := range []string{"HELLO 2", "HELLO 3"} {
+			commands := []string{
+				hello, "ROLE", "UNSUBSCRIBE", "SUBSCRIBE +switch-master", "SUBSCRIBE +switch-master", "PSUBSCRIBE [-+]sdown", "PING", "PING x",
+				"GET k", "UNSUBSCRIBE other", "UNSUBSCRIBE", "PUNSUBSCRIBE [-+]sdown", "PING",
+			}
+			require.Equal(t, theirs.pipeline(commands...)[1:], ours.pipeline(commands...)[1:])
+		}
+	})
+}

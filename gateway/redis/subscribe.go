@@ -1,0 +1,78 @@
+package redis
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Sentinel clients subscribe to events, and some fail if they cannot. No message ever follows: a node names only itself, and closes its
+// connections when it cannot serve. All other channels are refused, because their subscribers would wait forever.
+
+// sentinelChannel matches the names and patterns of those events. Their number bounds the subscriptions of a connection.
+var sentinelChannel = regexp.MustCompile(`^(|[-+]|\[-\+\])(switch-master|[so]down|sentinel|reboot|(slave|replica)(-reconf-done)?)$`)
+
+var (
+	errChannel    = fmt.Errorf("ERR only the channels of Sentinel exist: %s. %s", onlyLocks, insteadOfMessages)
+	errSubscribed = errors.New("ERR only (P)SUBSCRIBE, (P)UNSUBSCRIBE, PING and QUIT are allowed while the connection has subscriptions")
+)
+
+// subscriptionKind is the prefix of the commands for a subscription.
+type subscriptionKind string
+
+const byName, byPattern subscriptionKind = "", "p"
+
+type subscription struct {
+	kind    subscriptionKind
+	channel string
+}
+
+// subscribe returns SUBSCRIBE or PSUBSCRIBE.
+func subscribe(kind subscriptionKind) func(*conn, []string) {
+	return func(c *conn, args []string) {
+		if slices.ContainsFunc(args[1:], func(channel string) bool { return !sentinelChannel.MatchString(channel) }) {
+			c.out.reply(failure(errChannel))
+			return
+		}
+		for _, channel := range args[1:] {
+			if !slices.Contains(c.subscriptions, subscription{kind, channel}) {
+				c.subscriptions = append(c.subscriptions, subscription{kind, strings.Clone(channel)})
+			}
+			c.confirm(kind, "subscribe", bulk(channel))
+		}
+	}
+}
+
+// unsubscribe returns UNSUBSCRIBE or PUNSUBSCRIBE.
+func unsubscribe(kind subscriptionKind) func(*conn, []string) {
+	return func(c *conn, args []string) {
+		channels := args[1:]
+		for _, s := range c.subscriptions {
+			if len(args) == 1 && s.kind == kind {
+				channels = append(channels, s.channel)
+			}
+		}
+		if len(channels) == 0 {
+			c.confirm(kind, "unsubscribe", null)
+		}
+		for _, channel := range channels {
+			c.subscriptions = slices.DeleteFunc(c.subscriptions, func(s subscription) bool { return s == subscription{kind, channel} })
+			c.confirm(kind, "unsubscribe", bulk(channel))
+		}
+	}
+}
+
+func (c *conn) confirm(kind subscriptionKind, verb string, channel reply) {
+	c.work += costPerCommand
+	c.out.push(bulk(string(kind)+verb), channel, integer(int64(len(c.subscriptions))))
+}
+
+// replyToSubscriber answers an ordinary command of a client that has subscribed with RESP2.
+func replyToSubscriber(c call) reply {
+	if c.invalid != nil || !is(c.args[0], "ping") || len(c.args) > 2 {
+		return failure(errSubscribed)
+	}
+	return array(bulk("pong"), bulk(strings.Join(c.args[1:], "")))
+}
