@@ -55,6 +55,9 @@ type pipeline struct {
 
 var errPipelineClosed = errors.New("raftwire: pipeline closed")
 
+// dropPause is how long it takes to drop a request. During a transfer, Raft repeats requests without a pause until one is answered.
+const dropPause = time.Millisecond
+
 // AppendEntries sends a request. It blocks while pipelineDepth requests are unanswered, and while the pipeline idles.
 //
 // It does not return errors of the stream: Raft learns of a failed request from Consumer. On an
@@ -62,7 +65,11 @@ var errPipelineClosed = errors.New("raftwire: pipeline closed")
 // (hashicorp/raft v1.8.0, replication.go:521), while a change of the member's disk may write to it.
 func (p *pipeline) AppendEntries(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	f := &appendFuture{start: p.t.clock.Now(), request: counted(request), response: response, done: make(chan struct{})}
-	if p.t.hasLeft(request.Term) || p.waitWhileIdle(request) {
+	if p.t.hasLeft(request.Term) {
+		p.t.clock.Sleep(dropPause)
+		return f, nil
+	}
+	if p.waitWhileIdle(request) {
 		return f, nil
 	}
 	select {
