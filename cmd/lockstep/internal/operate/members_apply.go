@@ -114,7 +114,7 @@ func (r *reconciler) run(ctx context.Context, noWait bool) error {
 	}
 }
 
-func (r *reconciler) wants(node string) bool {
+func (r *reconciler) isWanted(node string) bool {
 	return slices.ContainsFunc(r.wanted, func(w client.Member) bool { return w.Node == node })
 }
 
@@ -125,7 +125,7 @@ func (r *reconciler) conflict(members []admin.MemberInfo) string {
 			return fmt.Sprintf("%s is at %s; to move it, run `lockstep members set-address %s %s`", m.Node, m.Address, m.Node, w.Address)
 		}
 	}
-	if !slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Voter && r.wants(m.Node) }) {
+	if !slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Voter && r.isWanted(m.Node) }) {
 		return "the list has none of the current voters; list those that stay, too, or use `lockstep members add`"
 	}
 	return ""
@@ -170,7 +170,7 @@ func (r *reconciler) finish(ctx context.Context, members []admin.MemberInfo) err
 	var voters []admin.MemberInfo
 	for _, m := range members {
 		switch {
-		case r.wants(m.Node):
+		case r.isWanted(m.Node):
 			voters = append(voters, m)
 			if !m.Connected {
 				r.out.Notef("%s does not answer the leader; to see why: lockstep status", m.Node)
