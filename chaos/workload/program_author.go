@@ -98,7 +98,7 @@ func (a author) pipelined() []history.Statement {
 	case 1, 2:
 		return a.fill(a.pick(finalTemplates...))
 	case 3:
-		return a.fill(a.pick("PING", "INCR key"))
+		return a.fill(a.pick("PING", "HLEN key"))
 	}
 	return a.command()
 }
@@ -132,7 +132,7 @@ func (a author) script(length int) []history.Statement {
 		next, condition := a.atomic(), a.draw(5)
 		next[0].If, next[0].Unless = condition == 0, condition == 1
 		next[0].Protected = a.draw(3) == 0
-		all = slices.Concat(all, next, a.sometimes(16, "SELECT 0", "SELECT 1", "INCR key"))
+		all = slices.Concat(all, next, a.sometimes(16, "SELECT 0", "SELECT 1", "HLEN key"))
 	}
 	return []history.Statement{{Command: "EVAL", Script: append(all, a.sometimes(3, finalTemplates...)...)}}
 }
@@ -152,6 +152,6 @@ func (a author) transaction(length int) [][]history.Statement {
 	}
 	return [][]history.Statement{watch, slices.Concat(
 		a.sometimes(4, "WATCH key", "WATCH key", "UNWATCH"), a.fill("MULTI"), queued,
-		a.sometimes(12, "INCR key"), a.sometimes(3, finalTemplates...), a.fill(end),
+		a.sometimes(12, "HLEN key"), a.sometimes(3, finalTemplates...), a.fill(end),
 	)}
 }
