@@ -9,4 +9,5 @@ lint:
     - RPC_REQUEST_STANDARD_NAME
 breaking:
   use:
-    - WIRE
+    # Names count as well as numbers, because JSON and generated code use them.
+    - FILE

@@ -34,6 +34,7 @@ var rules = []rule{
 	},
 	{"internal/skips", []string{}, "it reads the output of go test"},
 	{"internal/testenv", []string{}, "the tests of every package may import it"},
+	{"internal/fixture", []string{}, "the tests of every package may import it"},
 	{"internal/fair", []string{}, "it divides any resource"},
 	{"internal/ratelimit", []string{}, "it limits any rate"},
 	{"internal/tracecontext", []string{}, "clients, gateways and nodes share the encoding of a span"},

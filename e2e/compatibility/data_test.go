@@ -1,0 +1,121 @@
+//go:build unix
+
+package compatibility
+
+import (
+	"bytes"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/e2e/harness"
+	"lockstep/internal/fixture"
+)
+
+const leaseSecret = "the secret of a recorded lease"
+
+// recordedData is what a node left behind when it was killed. It has no certificates, because those would expire.
+type recordedData struct {
+	// Files is the data directory, with a snapshot, later log entries and the audit log.
+	Files  map[string][]byte
+	Backup []byte
+	// Token belongs to the lease on /leased.
+	Token client.Token
+	// Password is the ID of the password of the principal ci.
+	Password string
+}
+
+func TestDataOfEveryRelease(t *testing.T) {
+	fixture.Each(t, "data", recordData, func(t *testing.T, d recordedData) {
+		t.Run("data directory", d.start)
+		t.Run("backup", d.restore)
+	})
+}
+
+// oneNode keeps the files small, and the audit log for a century.
+func oneNode(flags ...string) harness.Options {
+	return harness.Options{Nodes: 1, Serve: append(flags, "--disk-segment-size=64KiB", "--audit-keep=876000h")}
+}
+
+func recordData(t *testing.T) recordedData {
+	c := harness.StartCluster(t, oneNode("--raft-snapshot-threshold=64", "--raft-snapshot-interval=1s"))
+	cl := c.Client(t)
+	c.Must(t, "acl", "allow", "operator", "/", "admin")
+	c.Must(t, "acl", "allow", "ci", "/builds")
+	c.Must(t, "lock", "/migration", "--once", "v1", "--", "true")
+	_, password, err := admin.New(cl).IssuePassword(t.Context(), "ci", "", admin.PasswordLimits{})
+	require.NoError(t, err)
+	lease, err := cl.AcquireLease(t.Context(), client.LeaseRequest{Path: "/leased", TTL: client.NoTTL, Secret: leaseSecret})
+	require.NoError(t, err)
+	dir := c.Layout().Data("n1")
+	harness.Eventually(t, "a snapshot", func() bool {
+		_, err := cl.SetValue(t.Context(), "/early", []byte("in the snapshot"))
+		require.NoError(t, err)
+		return c.Status(c.Nodes[0]).SnapshotIndex > 0
+	})
+	c.Must(t, "set", "/late", "in the log")
+	var backup bytes.Buffer
+	require.NoError(t, admin.New(cl).Backup(t.Context(), &backup))
+	require.NoError(t, cl.Close())
+	c.Nodes[0].Kill(t)
+
+	d := recordedData{Files: map[string][]byte{}, Backup: backup.Bytes(), Token: lease.Token(), Password: password.ID}
+	require.NoError(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type().IsRegular() {
+			d.Files[name], err = os.ReadFile(filepath.Join(dir, name))
+		}
+		return err
+	}))
+	return d
+}
+
+func (d recordedData) start(t *testing.T) {
+	options := oneNode()
+	options.Before = func(c *harness.Cluster) {
+		for name, content := range d.Files {
+			file := filepath.Join(c.Layout().Data("n1"), name)
+			require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o700))
+			require.NoError(t, os.WriteFile(file, content, 0o600))
+		}
+	}
+	c := harness.StartCluster(t, options)
+	assert.Contains(t, c.Must(t, "history", "/leased", "--since", "876000h"), "granted")
+	d.check(t, c)
+	assert.NoError(t, c.Client(t).Lease(leaseSecret).Release(t.Context()))
+
+	// The files now have parts of both versions.
+	c.Nodes[0].Kill(t)
+	c.Nodes[0].Start(t)
+	c.WaitLeader(t)
+	c.Must(t, "lock", "/leased", "--try", "--", "true")
+}
+
+func (d recordedData) restore(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "released.backup")
+	require.NoError(t, os.WriteFile(file, d.Backup, 0o600))
+	options := oneNode()
+	options.Before = func(c *harness.Cluster) {
+		c.Must(t, "backup", "restore", file, "--members", "config", "--node-config", c.Layout().Config("n1"))
+	}
+	d.check(t, harness.StartCluster(t, options))
+}
+
+func (d recordedData) check(t *testing.T, c *harness.Cluster) {
+	t.Helper()
+	assert.Equal(t, "in the snapshot", c.Must(t, "get", "/early"))
+	assert.Equal(t, "in the log", c.Must(t, "get", "/late"))
+	assert.Regexp(t, `ci +/builds`, c.Must(t, "acl"))
+	assert.Contains(t, c.Must(t, "passwords"), d.Password)
+	c.Must(t, "lock", "/migration", "--once", "v1", "--", "false") // it has run
+	code, out := c.Run(t, "lock", "/leased", "--try", "--", "true")
+	assert.Equal(t, 75, code, out)
+	grant, err := c.Client(t).Acquire(t.Context(), "/new")
+	require.NoError(t, err)
+	assert.Greater(t, grant.Token(), d.Token)
+}

@@ -1,0 +1,122 @@
+//go:build unix
+
+package compatibility
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/fixture"
+	"lockstep/transport"
+)
+
+// A node gets the bytes that a released client sent. Its answers must have all that the released node said, and may have more fields.
+func TestFramesOfEveryRelease(t *testing.T) {
+	fixture.Each(t, "frames", recordConversation, func(t *testing.T, released conversation) {
+		synctest.Test(t, func(t *testing.T) {
+			for i, answers := range released.replay(t) {
+				stream := released.Streams[i]
+				want, got := decode(t, stream.Purpose, stream.Answers), decode(t, stream.Purpose, answers)
+				require.NotEmpty(t, want)
+				require.Len(t, got, len(want), "stream %d", i)
+				for n := range want {
+					assert.Subset(t, got[n], want[n], "stream %d, frame %d", i, n)
+				}
+			}
+		})
+	})
+}
+
+// replay returns the answers of a new node on each stream.
+func (c conversation) replay(t *testing.T) [][]byte {
+	network, cluster := startNode(t)
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	defer cluster.Stop()
+	id := cluster.Node("n1").Status().GetClusterId()
+	conn := cluster.Connect(network, "n1")
+	opened := time.Now()
+	streams, answers := make([]transport.Stream, len(c.Streams)), make([][]byte, len(c.Streams))
+	for _, w := range c.Writes {
+		time.Sleep(w.At - time.Since(opened))
+		if streams[w.Stream] == nil {
+			stream, err := conn.OpenStream(t.Context(), c.Streams[w.Stream].Purpose)
+			require.NoError(t, err)
+			streams[w.Stream] = stream
+			reading.Go(func() { answers[w.Stream], _ = io.ReadAll(stream) }) // until the node stops
+		}
+		_, err := streams[w.Stream].Write(bytes.ReplaceAll(w.Data, []byte(c.ClusterID), []byte(id)))
+		require.NoError(t, err)
+	}
+	time.Sleep(time.Second)
+	return answers
+}
+
+// decode returns the fields of each frame that a node sent on a stream.
+func decode(t *testing.T, purpose transport.Purpose, data []byte) (frames [][]string) {
+	t.Helper()
+	reader := transport.NewFrameReader(bytes.NewReader(data), transport.MaxFrame)
+	for {
+		var frame proto.Message
+		switch {
+		case len(frames) == 0:
+			frame = new(lockstepv1.Welcome)
+		case purpose == transport.PurposeWatch:
+			frame = new(lockstepv1.WatchFrame)
+		default:
+			frame = new(lockstepv1.NodeFrame)
+		}
+		err := transport.ReadMessage(reader, frame)
+		if errors.Is(err, io.EOF) {
+			return frames
+		}
+		require.NoError(t, err)
+		frames = append(frames, fields(t, "", frame.ProtoReflect()))
+	}
+}
+
+// varying names the fields whose values are no promise: sentences, positions, and times that depend on when the node was elected.
+var varying = []protoreflect.Name{
+	"message", "detail", "cluster_id", "index", "term", "now_ns", "opened_ns", "time_ns", "until_ns", "since_ns",
+}
+
+// fields returns a line such as ".granted.token=1" for each field that is set.
+func fields(t *testing.T, path string, m protoreflect.Message) []string {
+	t.Helper()
+	assert.Empty(t, m.GetUnknown(), "%s has lost a field", m.Descriptor().Name())
+	lines := []string{path}
+	for field, value := range m.Range {
+		name := path + "." + string(field.Name())
+		add := func(name string, value protoreflect.Value) {
+			switch {
+			case slices.Contains(varying, field.Name()):
+				lines = append(lines, name)
+			case field.Message() != nil:
+				lines = append(lines, fields(t, name, value.Message())...)
+			default:
+				lines = append(lines, name+"="+value.String())
+			}
+		}
+		if !field.IsList() {
+			add(name, value)
+			continue
+		}
+		for i := range value.List().Len() {
+			add(fmt.Sprintf("%s[%d]", name, i), value.List().Get(i))
+		}
+	}
+	return lines
+}

@@ -1,0 +1,184 @@
+//go:build unix
+
+package compatibility
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/nodes/nodestest"
+	"lockstep/transport"
+)
+
+// conversation is all that the Go client and a node said on one connection.
+type conversation struct {
+	// ClusterID is random, and the client repeats it.
+	ClusterID string
+	Streams   []recordedStream
+	Writes    []recordedWrite
+}
+
+type recordedStream struct {
+	Purpose transport.Purpose
+	// Answers has all bytes that the node sent.
+	Answers []byte
+}
+
+// recordedWrite has bytes that the client sent.
+type recordedWrite struct {
+	// At counts from the opening of the connection. Stream is an index of Streams.
+	At     time.Duration
+	Stream int
+	Data   []byte
+}
+
+// startNode starts a node in virtual time, so that a replay has the timing of its recording.
+func startNode(t *testing.T) (network transport.Network, c *nodestest.Cluster) {
+	t.Helper()
+	c = nodestest.Start(t, nodestest.Config{Nodes: 1, Latency: time.Millisecond})
+	time.Sleep(time.Minute)
+	network, _ = c.Client("operator")
+	return network, c
+}
+
+func recordConversation(t *testing.T) (recorded conversation) {
+	synctest.Test(t, func(t *testing.T) {
+		network, c := startNode(t)
+		defer c.Stop()
+		id := c.Node("n1").Status().GetClusterId()
+		r := &recorder{Network: network}
+		deps := client.Deps{Network: r, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2))}
+		cl, err := client.New(t.Context(), client.DefaultConfig(c.Addresses()...), deps)
+		require.NoError(t, err)
+		defer cl.Close()
+		useLocks(t, cl)
+		time.Sleep(time.Second)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		recorded = conversation{ClusterID: id, Streams: slices.Clone(r.Streams), Writes: r.Writes}
+	})
+	return recorded
+}
+
+func useLocks(t *testing.T, cl *client.Client) {
+	ctx := t.Context()
+	// Each step gets a moment of its own, so that the order of the frames is certain.
+	step := func(err error) {
+		t.Helper()
+		require.NoError(t, err)
+		time.Sleep(137 * time.Millisecond)
+	}
+	call := func(_ any, err error) {
+		t.Helper()
+		step(err)
+	}
+	go func() {
+		for _, err := range cl.Watch(ctx, "/", client.WatchListing()) {
+			if err != nil {
+				return
+			}
+		}
+	}()
+	step(nil)
+	first, err := cl.NewSession(ctx, client.WithLabel("first"))
+	step(err)
+	second, err := cl.NewSession(ctx, client.WithLabel("second"))
+	step(err)
+	grant, err := first.Acquire(ctx, "/a", client.WithHold(time.Minute))
+	step(err)
+	call(grant.SetValue(ctx, []byte("value")))
+	step(grant.Extend(ctx, time.Hour))
+	step(grant.Validate(ctx))
+	_, err = second.Lock("/a").TryAcquire(ctx)
+	require.Error(t, err)
+	_, err = second.Acquire(ctx, "/a", client.WithWait(time.Second))
+	require.Error(t, err)
+	granted := make(chan error, 1)
+	go func() {
+		_, err := second.Acquire(ctx, "/a", client.WithMode(client.ModeShared))
+		granted <- err
+	}()
+	step(nil)
+	call(cl.ListLocks(ctx, "/").Collect())
+	call(cl.ListWaiters(ctx, "/").Collect())
+	call(cl.ListSessions(ctx).Collect())
+	step(grant.Downgrade(ctx))
+	step(<-granted)
+	step(grant.Release(ctx))
+	call(first.Locks([]client.LockRequest{{Path: "/b"}, {Path: "/c", Permits: 2, Of: 5}}).Acquire(ctx))
+	lease, err := cl.AcquireLease(ctx, client.LeaseRequest{Path: "/leased", TTL: time.Minute, Secret: leaseSecret})
+	step(err)
+	step(lease.Extend(ctx, time.Hour))
+	step(lease.Release(ctx))
+	grant, err = second.Acquire(ctx, "/revoked")
+	step(err)
+	call(admin.InSession(first).Revoke(ctx, "/revoked", grant.Token()))
+	time.Sleep(5 * time.Second) // heartbeats
+	step(first.End(ctx))
+	step(second.End(ctx))
+}
+
+// recorder is a network that records the conversation on its only connection.
+type recorder struct {
+	transport.Network
+	opened time.Time
+
+	mu sync.Mutex
+	conversation
+}
+
+func (r *recorder) Dial(ctx context.Context, address string) (transport.Conn, error) {
+	conn, err := r.Network.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	r.opened = time.Now()
+	return recordingConn{conn, r}, nil
+}
+
+type recordingConn struct {
+	transport.Conn
+	to *recorder
+}
+
+func (c recordingConn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
+	stream, err := c.Conn.OpenStream(ctx, purpose)
+	if err != nil {
+		return nil, err
+	}
+	c.to.mu.Lock()
+	defer c.to.mu.Unlock()
+	c.to.Streams = append(c.to.Streams, recordedStream{Purpose: purpose})
+	return recordingStream{stream, c.to, len(c.to.Streams) - 1}, nil
+}
+
+type recordingStream struct {
+	transport.Stream
+	to    *recorder
+	index int
+}
+
+func (s recordingStream) Write(p []byte) (int, error) {
+	s.to.mu.Lock()
+	s.to.Writes = append(s.to.Writes, recordedWrite{At: time.Since(s.to.opened), Stream: s.index, Data: slices.Clone(p)})
+	s.to.mu.Unlock()
+	return s.Stream.Write(p)
+}
+
+func (s recordingStream) Read(p []byte) (int, error) {
+	n, err := s.Stream.Read(p)
+	s.to.mu.Lock()
+	defer s.to.mu.Unlock()
+	stream := &s.to.Streams[s.index]
+	stream.Answers = append(stream.Answers, p[:n]...)
+	return n, err
+}

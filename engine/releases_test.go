@@ -1,0 +1,67 @@
+package engine
+
+import (
+	"bytes"
+	"path/filepath"
+	"testing"
+
+	"github.com/cockroachdb/datadriven"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/internal/fixture"
+)
+
+// recordedLog is the log of one scenario, as a released version encoded it.
+type recordedLog struct {
+	Scenario string
+	Limits   Limits
+	Entries  []recordedEntry
+}
+
+type recordedEntry struct {
+	Index, Term uint64
+	Batch       []byte
+	// Snapshot is the state after the entry.
+	Snapshot []byte
+}
+
+// Replicas of two versions apply the same log during an upgrade, so each entry must lead both to the same state.
+// If this test fails, keep the fixture, and let the new behaviour begin at a new ClusterVersion.
+func TestLogsOfEveryRelease(t *testing.T) {
+	fixture.Each(t, "logs", recordLogs, func(t *testing.T, logs []recordedLog) {
+		for _, log := range logs {
+			t.Run(log.Scenario, log.replay)
+		}
+	})
+}
+
+func (l recordedLog) replay(t *testing.T) {
+	cfg := Config{Epoch: 1, Limits: l.Limits}
+	e := New(cfg)
+	for _, entry := range l.Entries {
+		batch, err := DecodeBatch(entry.Batch)
+		require.NoError(t, err)
+		e.NoteIndex(entry.Index - 1)
+		e.Apply(Entry{Index: entry.Index, Term: entry.Term, Batch: batch})
+		released, err := Restore(bytes.NewReader(entry.Snapshot), cfg)
+		require.NoError(t, err)
+		require.Equal(t, released.Digest(), e.Digest(), "entry %d has another effect than it had: %v", entry.Index, batch.Commands)
+	}
+}
+
+func recordLogs(t *testing.T) (logs []recordedLog) {
+	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
+		s := newScenario(t)
+		var entries []recordedEntry
+		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
+			s.t = t
+			answer := s.play(d)
+			for _, entry := range s.log[len(entries):] { // at most one
+				entries = append(entries, recordedEntry{entry.Index, entry.Term, AppendBatch(nil, entry.Batch), snapshot(t, s.engine)})
+			}
+			return answer
+		})
+		logs = append(logs, recordedLog{filepath.Base(path), s.limits, entries})
+	})
+	return logs
+}
