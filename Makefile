@@ -14,7 +14,10 @@ BIN   := bin
 DATA  ?= $(or $(LOCKSTEP_DATA),./data)
 NODES ?= 3
 
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+# The version of this source. A test compares it with the clients, the chart and the docs.
+RELEASE := 0.1.0
+# A build from a commit after the tag of that release has a version such as 0.1.0-5-gabc.
+VERSION ?= $(patsubst v%,%,$(shell git describe --tags --match v$(RELEASE) --dirty 2>/dev/null || echo $(RELEASE)))
 LDFLAGS := -s -w -X lockstep/internal/version.version=$(VERSION)
 
 # Binaries are built as `go test` builds, without -trimpath: the two share what the
@@ -27,11 +30,13 @@ SEEDED = $(if $(CI),RAPID_SEED=1)
 # A machine that compiles everything once sets NO_DWARF=-dwarf=false, and GOFLAGS to match, as .ci/run does. A large test that
 # runs for a moment is not optimized, which saves a third of its compilation. It shares the standard library with the rest.
 UNOPTIMIZED := -gcflags='all=-N -l -dwarf=false' -gcflags='std=$(NO_DWARF)'
-# Two large tools are not in internal/tools/go.mod, because they can be had ready-made: see their rule.
+# Large tools are not in internal/tools/go.mod, because they can be had ready-made: see their rule.
 GO_SERIES := $(basename $(shell $(GO) env GOVERSION))
 TOOLS := $(BIN)/tools/$(GO_SERIES)
 BUF := $(TOOLS)/buf/1.66.0/bin/buf
 LINTER := $(TOOLS)/golangci-lint/2.12.2/bin/golangci-lint
+GORELEASER := $(TOOLS)/goreleaser/2.11.2/bin/goreleaser
+HELM := $(TOOLS)/kubernetes-helm/4.2.0/bin/helm
 # `make lint` does what `go test` would do with go vet.
 GO_TEST = $(SEEDED) $(GO) test -json -vet=off -shuffle=$(if $(CI),1,on)
 # gotestsum prints what `go test` writes into a pipe. Command skips then lists the skipped tests, and fails if no test ran.
@@ -40,7 +45,7 @@ REPORT = $(TOOL) gotestsum --format pkgname --format-hide-empty-pkg --hide-summa
   $(GO) run ./internal/skips $(if $(STRICT),-strict) < $(BIN)/$@.json
 
 # Compilers, linters and unit tests spend less time on collecting garbage, and take more memory. Nodes that run as processes do not.
-build service guest native wasip1 release unit properties probes race race-ci cover alerts lint generate: export GOGC ?= 400
+build service guest native wasip1 release dist unit properties probes race race-ci cover alerts lint generate: export GOGC ?= 400
 
 # Everything but the tests with real processes, which `make e2e` runs alone so
 # that nothing else competes with their clocks.
@@ -116,15 +121,18 @@ CLIENTS := $(BIN)/clients
 wheel: ## pack the Python client into bin/clients (needs flit)
 	@mkdir -p '$(CLIENTS)'; source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \
 	  cp -r LICENSE client/python/{README.md,pyproject.toml,lockstep} "$$source"; \
-	  (cd "$$source" && FLIT_NO_NETWORK=1 flit build --format wheel); cp "$$source"/dist/*.whl '$(CLIENTS)'
+	  (cd "$$source" && FLIT_NO_NETWORK=1 flit build --format wheel); install -m 644 "$$source"/dist/*.whl '$(CLIENTS)'
 
 TYPESCRIPT := client/typescript/node_modules/.package-lock.json
 $(TYPESCRIPT): client/typescript/package.json client/typescript/package-lock.json
 	cd client/typescript && npm ci --ignore-scripts --no-audit --no-fund
+# The package has no script, so that installing it runs nothing.
 .PHONY: npm
 npm: $(TYPESCRIPT) ## compile the TypeScript client, and pack it into bin/clients
-	@mkdir -p '$(CLIENTS)'
-	cd client/typescript && npm pack --loglevel warn --pack-destination '$(abspath $(CLIENTS))'
+	cd client/typescript && npm run --silent build
+	@mkdir -p '$(CLIENTS)'; source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \
+	  cp -r client/typescript/{LICENSE,README.md,package.json,dist} "$$source"; cd "$$source"; chmod -R u=rwX,go=rX .; \
+	  npm pkg delete scripts devDependencies; npm pack --loglevel warn --pack-destination '$(abspath $(CLIENTS))'
 
 ##@ Check it
 
@@ -140,9 +148,9 @@ ci: test generate-check page-check lint properties e2e-ci race-ci wasip1 sim-ci 
 .PHONY: nightly nightly-tests nightly-sim nightly-real
 nightly: nightly-tests nightly-sim nightly-real ## all that is slow or statistical, or needs other programs (`.ci/install nightly`)
 nightly-tests nightly-real: STRICT := 1
-nightly-tests: unit race probes cover fuzz alerts mypy ## its first part: all tests within one process
+nightly-tests: unit race probes cover fuzz alerts mypy windows ## its first part: all tests within one process
 nightly-sim: mutants reaches sim-nightly tla tla-trace ## its second part: the simulator and the specifications
-nightly-real: e2e browser redis-clients chaos-nightly package ## its third part: real processes, other languages and servers
+nightly-real: e2e browser redis-clients chaos-nightly package dist-check ## its third part: real processes, other languages and servers
 
 .PHONY: properties
 properties: ## the long property tests of the engine, against both of its models
@@ -441,9 +449,18 @@ profile: release ## record the profile for `make release` anew, from a cluster u
 	for curl in "$${recording[@]}"; do wait $$curl; done; \
 	$(GO) tool pprof -proto -output $(PROFILE) $$dir/*.prof
 
-# Static, so that a container needs no other file; without paths of this machine.
+# The newest known patch release of each series of Go, oldest first: see go.dev/doc/devel/release.
+GO_PATCHED := go1.26.10 go1.27.3
+GO_VERSION = $(firstword $(shell $(GO) env GOVERSION))
+.PHONY: go-check
+go-check:
+	@wanted=$(firstword $(filter $(basename $(GO_VERSION)).%,$(GO_PATCHED)) $(GO_PATCHED)); \
+	  printf '%s\n' $$wanted $(GO_VERSION) | sort -V -C || \
+	  echo "WARNING: $(GO_VERSION) lacks security fixes, and so do the programs that it builds. Set GOTOOLCHAIN=$$wanted, or a later one." >&2
+
+# Static, so that a container needs no other file; without paths of this machine. packaging/goreleaser.yaml has the same flags.
 .PHONY: release
-release: ## compile static lockstepd and lockstep into bin/release (GOARCH=arm64 for another processor)
+release: go-check ## compile static lockstepd and lockstep into bin/release (GOARCH=arm64 for another processor)
 	@mkdir -p $(BIN)/release
 	CGO_ENABLED=0 $(GO_BUILD) -trimpath -pgo $(PROFILE) -o $(BIN)/release/ ./cmd/lockstepd ./cmd/lockstep
 
@@ -451,22 +468,32 @@ release: ## compile static lockstepd and lockstep into bin/release (GOARCH=arm64
 image: ## build the container image lockstep:VERSION with docker (DOCKER=podman, GO_DIGEST=sha256:... of golang)
 	$(or $(DOCKER),docker) build -f packaging/container/Dockerfile --build-arg VERSION='$(VERSION)' --build-arg GO_DIGEST='$(GO_DIGEST)' -t 'lockstep:$(VERSION)' .
 
-# Debian's versions begin with a digit and sort: v1.2.0-5-gabc is 1.2.0+5.gabc. A commit without a tag
-# has its date, and is older than every release.
+# The programs contain other modules, whose licenses must go with them.
+NOTICES := $(BIN)/THIRD_PARTY_LICENSES.txt
+$(NOTICES): go.mod packaging/licenses.sh
+	@mkdir -p $(BIN) && GO='$(GO)' packaging/licenses.sh > $@
+
+deb wheel chart-archive: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || date +%s)
+
+# In Debian's versions a hyphen has its own meaning: 1.2.0-5-gabc becomes 1.2.0+5.gabc.
 DEB := $(BIN)/deb/lockstep
-DEB_VERSION = $(shell echo '$(VERSION)' | sed -E "s/^v([0-9])/\1/; /^[0-9]+\./!s/^/0+$$(git log -1 --date=format:%Y%m%d.%H%M%S --format=%cd)./; s/-/+/; s/-/./g")
+DEB_VERSION = $(shell echo '$(VERSION)' | sed 's/^v//; s/-/+/; s/-/./g')
+PROGRAMS := $(BIN)/release
 .PHONY: deb
-deb: release ## build the Debian package in bin/deb; needs the package debhelper
-	@[[ '$(VERSION)' != unknown ]] || { echo 'this source has no version, and apt would not upgrade to it: make deb VERSION=v1.2.3'; exit 1; }
+deb: export TZ := UTC
+# Ubuntu would choose zstd, which Debian 11 cannot unpack.
+deb: export DPKG_DEB_COMPRESSOR_TYPE = $(or $(COMPRESSOR),gzip)
+deb: export DPKG_DEB_COMPRESSOR_LEVEL := 6
+deb: release $(NOTICES) ## build the Debian package in bin/deb; needs the package debhelper
 	@rm -rf $(BIN)/deb && mkdir -p $(DEB)/usr/bin $(DEB)/docs
 	@cp -r packaging/debian $(DEB)/debian && mv $(DEB)/debian/node.yaml $(DEB)
 	@cp packaging/systemd/lockstepd.service $(DEB)/debian/lockstep.lockstepd.service
 	@cp packaging/systemd/lockstep.sysusers $(DEB)/debian/
 	@mkdir $(DEB)/prometheus && cp packaging/prometheus/{alerts,prometheus}.yaml $(DEB)/prometheus && cp -r packaging/grafana $(DEB)
-	@cp docs/*.md $(DEB)/docs && cp CHANGELOG.md $(DEB)
-	@cp $(BIN)/release/* $(DEB)/usr/bin
+	@cp docs/*.md $(NOTICES) $(DEB)/docs && cp CHANGELOG.md $(DEB)
+	@cp $(PROGRAMS)/{lockstepd,lockstep} $(DEB)/usr/bin
 	@printf 'lockstep (%s-1) unstable; urgency=medium\n\n  * Built from %s. changelog.gz has the changes.\n\n -- %s  %s\n' '$(DEB_VERSION)' '$(VERSION)' \
-	  "$$(sed -n 's/^Maintainer: //p' packaging/debian/control)" "$$(git log -1 --format=%cD 2>/dev/null || date -R)" > $(DEB)/debian/changelog
+	  "$$(sed -n 's/^Maintainer: //p' packaging/debian/control)" "$$(date -uR -d @$$SOURCE_DATE_EPOCH)" > $(DEB)/debian/changelog
 	@GOARCH= $(GO_BUILD) -o $(DEB)/host/ ./cmd/lockstepd ./cmd/lockstep
 	@for program in lockstepd lockstep; do \
 	  $(DEB)/host/$$program manual $(DEB)/man; \
@@ -479,20 +506,71 @@ deb: release ## build the Debian package in bin/deb; needs the package debhelper
 
 # Nobody stores this package, so it is not compressed.
 .PHONY: package
-package: export DPKG_DEB_COMPRESSOR_TYPE := none
+package: COMPRESSOR := none
 package: deb ## install the Debian package under systemd, in a namespace, and do what docs/install.md says (as root)
 	@LOCKSTEP_E2E_DEB="$$(ls $(abspath $(BIN))/deb/*.deb)" $(GO_TEST) -count=1 -timeout 5m -run '^TestPackage' ./e2e | $(REPORT)
 
+# The same commit and the same tools give the same bytes. The Debian packages come from debhelper and not from GoReleaser,
+# because debhelper writes the scripts that create the user and restart the service.
+DIST := $(BIN)/dist
+STAGE := $(BIN)/stage
+.PHONY: dist
+dist: $(GORELEASER) $(NOTICES) vulncheck-if-online ## build all files of a release into bin/dist (PLATFORMS=linux_amd64,darwin_arm64 chooses)
+	@for program in git dh flit npm; do command -v $$program > /dev/null || { echo "make dist needs $$program: see CONTRIBUTING.md"; exit 1; }; done
+	@rm -rf $(DIST) $(STAGE) && mkdir -p $(STAGE)/dist
+	@{ echo 'dist: $(STAGE)/go'; sed '$(if $(PLATFORMS),s/targets: .*/targets: [$(PLATFORMS)]/)' packaging/goreleaser.yaml; } > $(STAGE)/goreleaser.yaml
+	VERSION='$(VERSION)' NOTICES='$(NOTICES)' $(GORELEASER) release --snapshot --parallelism 1 --timeout 2h --config $(STAGE)/goreleaser.yaml
+	@mv $(STAGE)/go/*.tar.gz $(STAGE)/dist
+	@shopt -s nullglob; for archive in $(STAGE)/dist/*_linux_*.tar.gz; do \
+	  name=$$(basename $$archive .tar.gz); tar -xzf $$archive -C $(STAGE); \
+	  GOARCH=$${name##*_} $(MAKE) deb -o release -o $(NOTICES) PROGRAMS=$(STAGE)/$$name; \
+	  mv $(BIN)/deb/*.deb $(STAGE)/dist; \
+	done
+	@$(MAKE) wheel npm chart-archive CLIENTS=$(STAGE)/dist CHARTS=$(STAGE)/dist
+	@export LC_ALL=C; cd $(STAGE)/dist; sums=$$(sha256sum -- *); echo "$$sums" | tee SHA256SUMS
+	@mv $(STAGE)/dist $(DIST) && rm -r $(STAGE)
+	@[ -z "$$(git status --porcelain)" ] || echo 'WARNING: this checkout has uncommitted changes, which the source archive lacks.' >&2
+	@$(MAKE) go-check
+
+# Helm stores the time of each file.
+CHARTS := $(BIN)/charts
+.PHONY: chart-archive
+chart-archive: $(HELM) ## pack the Helm chart into bin/charts
+	@source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; cp -rL packaging/helm/lockstep/. LICENSE "$$source"; \
+	  find "$$source" -exec touch -d @$$SOURCE_DATE_EPOCH {} +; $(HELM) package "$$source" --destination '$(CHARTS)'
+
+.PHONY: dist-check
+dist-check: ## build the last commit's release in two different clones, compare the files, and install them as the README says (as root)
+	@clones=$$(mktemp -d); trap 'rm -rf "$$clones"' EXIT; \
+	  build() { git clone --quiet . "$$clones/$$1"; $(MAKE) -C "$$clones/$$1" dist BIN=bin TOOLS='$(abspath $(TOOLS))' VERSION=$(RELEASE) VULNDB=; }; \
+	  build first; (umask 077; TZ=Asia/Tokyo build second); diff "$$clones"/{first,second}/bin/dist/SHA256SUMS; \
+	  LOCKSTEP_E2E_DIST="$$clones/second/bin/dist" $(GO_TEST) -count=1 -timeout 20m -run '^TestRelease$$' ./e2e | $(REPORT)
+
+.PHONY: windows
+windows: ## the Go client compiles for Windows
+	GOOS=windows $(GO) build -gcflags='all=-N -l -dwarf=false' $(filter-out %/clienttest,$(shell $(GO) list ./client/...))
+
+# What later versions must still understand: see docs/compatibility.md.
+SCHEMA := api/testdata/releases/$(RELEASE)/schema.binpb.gz
+.PHONY: fixtures
+fixtures: service $(BUF) ## before a release: record its data, frames and schema in testdata/releases
+	@[ -z "$$(git tag --list v$(RELEASE))" ] || { echo '$(RELEASE) is released, so its fixtures must stay: raise RELEASE first'; exit 1; }
+	@mkdir -p $(dir $(SCHEMA)) && $(BUF) build --exclude-source-info --output $(SCHEMA)
+	LOCKSTEP_RECORD=$(RELEASE) LOCKSTEP_E2E_BIN='$(abspath $(BIN))' \
+	  $(GO) test -vet=off -count=1 -run 'OfEveryRelease$$' ./engine ./nodes/group/raftwire ./e2e/compatibility
+
 ##@ Keep it clean
 
-# Compiling the two takes ten minutes of a core. Where micromamba is installed, the same versions come from conda-forge.
+# Compiling one of these takes minutes. Where micromamba is installed, the same versions come from conda-forge.
 # That linter was built with Go 1.26, and cannot read the standard library of a later Go.
 $(BUF): SOURCE := github.com/bufbuild/buf/cmd/buf
 $(LINTER): SOURCE := github.com/golangci/golangci-lint/v2/cmd/golangci-lint
-$(BUF) $(LINTER):
+$(GORELEASER): SOURCE := github.com/goreleaser/goreleaser/v2
+$(HELM): SOURCE := helm.sh/helm/v4/cmd/helm
+$(BUF) $(LINTER) $(GORELEASER) $(HELM):
 	@prefix='$(abspath $(@D)/..)'; version=$${prefix##*/}; rm -rf "$$prefix"; \
-	  { [ '$(GO_SERIES)' = go1.26 ] && command -v micromamba > /dev/null && \
-	    micromamba create --quiet --yes --prefix "$$prefix" --override-channels -c conda-forge "$(@F)==$$version"; } || \
+	  { [[ $(GO_SERIES) = go1.26 || $(@F) != golangci-lint ]] && command -v micromamba > /dev/null && \
+	    micromamba create --quiet --yes --prefix "$$prefix" --override-channels -c conda-forge "$(notdir $(abspath $(@D)/../..))==$$version"; } || \
 	  { echo "compiling $(@F) $$version, which takes minutes"; GOBIN="$$prefix/bin" $(GO) install "$(SOURCE)@v$$version"; }
 
 # The linter caches findings with the absolute paths of their files. In another checkout those paths match no exclusion, and
@@ -500,9 +578,10 @@ $(BUF) $(LINTER):
 lint fmt: export GOLANGCI_LINT_CACHE := $(abspath $(BIN))/lint$(CURDIR)
 
 .PHONY: lint
-lint: tidy-check $(LINTER) $(BUF) ## golangci-lint (formatting too), buf lint and tidy-check
+lint: tidy-check $(LINTER) $(BUF) ## golangci-lint (formatting too), buf lint, buf breaking and tidy-check
 	$(LINTER) run --allow-parallel-runners ./...
 	$(BUF) lint
+	for schema in api/testdata/releases/*/schema.binpb.gz; do $(BUF) breaking --against $$schema; done
 
 .PHONY: mypy
 mypy: ## check the types of the Python client (`make npm` checks those of the TypeScript client)
@@ -558,9 +637,16 @@ browser: service $(PAGE_TOOLS) ## test the page in headless Chromium, against re
 screenshots: service $(PAGE_TOOLS) ## photograph each view of the page in five situations into bin/screenshots, and time it
 	cd $(PAGE) && node test/screenshots.mjs '$(abspath $(BIN))/screenshots'
 
-.PHONY: vulncheck
+VULNDB ?= https://vuln.go.dev
+VULNCHECK = $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -db '$(VULNDB)'
+.PHONY: vulncheck vulncheck-if-online
 vulncheck: ## look for known vulnerabilities in the dependencies (asks vuln.go.dev)
-	$(GO) run golang.org/x/vuln/cmd/govulncheck@latest ./...
+	$(VULNCHECK) ./...
+
+vulncheck-if-online:
+	@if [ -n '$(VULNDB)' ] && curl --fail --silent --show-error --max-time 10 --output /dev/null '$(VULNDB)/index/db.json'; then \
+	  $(VULNCHECK) ./cmd/lockstepd ./cmd/lockstep || { echo '!!! govulncheck failed: upgrade what it names, or skip it with VULNDB='; exit 1; }; \
+	else echo 'WARNING: govulncheck did not run, because it has no database (VULNDB=$(VULNDB)).' >&2; fi
 
 .PHONY: clean
 clean: ## remove binaries and caches of this tree (never DATA)

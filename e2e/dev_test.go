@@ -50,7 +50,7 @@ func TestDevelopmentClusterAndEveryCommandOfTheReadme(t *testing.T) {
 			}
 			shell := exec.Command("sh", "-eux", "-c", strings.ReplaceAll(script, "http://127.0.0.1:7410", api))
 			shell.Dir = workplace(t)
-			shell.Env = append(os.Environ(), "LOCKSTEP_DATA="+data)
+			shell.Env = append(os.Environ(), "LOCKSTEP_DATA="+data, "PATH="+shell.Dir+"/bin:"+os.Getenv("PATH"))
 			out, err := shell.CombinedOutput()
 			require.NoError(t, err, "%s", out)
 			t.Logf("%s", out)
@@ -115,11 +115,15 @@ var optionalProgram = regexp.MustCompile(`\b(curl|jq|openssl|python3)\b`)
 
 var marked = regexp.MustCompile("(?s)<!-- run -->\n```sh\n(.*?)```")
 
-// readmeScripts returns the code blocks of the README, docs/http.md and docs/practices.md that are marked to be run.
+// readmeScripts returns the code blocks that are marked to be run, and commands that run the README's programs from this checkout.
+// TestRelease runs them with the packages.
 func readmeScripts(t *testing.T) []string {
 	t.Helper()
-	var scripts []string
-	for _, page := range []string{"../README.md", "../docs/http.md", "../docs/practices.md"} {
+	scripts := []string{
+		"go run ./docs/examples/firstlock",
+		"PYTHONPATH=client/python python3 <<'END'\n" + codeAfter(t, "../README.md", "```python") + "\nEND",
+	}
+	for _, page := range []string{"../README.md", "../docs/README.md", "../docs/http.md", "../docs/practices.md"} {
 		text, err := os.ReadFile(page)
 		require.NoError(t, err)
 		blocks := marked.FindAllStringSubmatch(string(text), -1)
@@ -138,7 +142,8 @@ func TestReadmeShowsTheExample(t *testing.T) {
 	require.NoError(t, err)
 	program, err := os.ReadFile("../docs/examples/firstlock/main.go")
 	require.NoError(t, err)
-	require.Contains(t, string(readme), "```go\n"+string(program)+"```")
+	_, code, _ := strings.Cut(string(program), "\n") // without the package comment
+	require.Contains(t, string(readme), "```go\n"+code+"```")
 }
 
 // workplace returns a directory in which bin/lockstep and go run ./examples work as in a clone,

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -78,7 +79,7 @@ func startMachine(t *testing.T, folder string) machine {
 
 func (m machine) try(script string) (output string, err error) {
 	command := exec.Command("nsenter", append(m.enter, "bash", "-e", "-o", "pipefail", "-c", "cd /root/lab\n"+script)...)
-	command.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "DEBIAN_FRONTEND=noninteractive"}
+	command.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/bin", "HOME=/root", "DEBIAN_FRONTEND=noninteractive"}
 	out, err := command.CombinedOutput()
 	return string(out), err
 }
@@ -120,7 +121,7 @@ func TestPackageStepsAreDocumented(t *testing.T) {
 	page := operatorPages(t)
 	for _, heading := range []string{
 		"## A production cluster", "### With the Debian package", "## Backups", "### Access to the metrics",
-		"## Client machines", "### Jobs of other users", "### Prometheus and Grafana",
+		"## Client machines", "### Jobs of other users", "### Prometheus and Grafana", "### With the archive",
 	} {
 		assert.Contains(t, block(t, page, heading, "sh"), "lockstep", heading)
 	}
@@ -136,7 +137,8 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 	page := operatorPages(t)
 
 	lab := t.TempDir()
-	require.NoError(t, os.Link(built, filepath.Join(lab, filepath.Base(built))))
+	documented := regexp.MustCompile(`lockstep_\S+\.deb`).FindString(page) // this build may have another version or processor
+	require.NoError(t, os.Link(built, filepath.Join(lab, documented)))
 	m := startMachine(t, lab)
 	m.run(t, "dpkg-deb --extract lockstep_*.deb /tmp/admin") // the machine of the authority
 	certificates := block(t, page, "## A production cluster", "sh")

@@ -12,15 +12,13 @@ import (
 )
 
 // TestClientWorksInAnotherModule follows "Add the module" and "The first lock" of
-// docs/client.md in an empty folder. README.md has the same commands. The program needs few other modules.
+// docs/client.md in an empty folder. The program needs few other modules.
 func TestClientWorksInAnotherModule(t *testing.T) {
 	chdirToRoot(t)
 	if testing.Short() {
 		t.Skip("not with -short: builds a program")
 	}
 	page, err := os.ReadFile("docs/client.md")
-	require.NoError(t, err)
-	readme, err := os.ReadFile("README.md")
 	require.NoError(t, err)
 	root, err := os.Getwd()
 	require.NoError(t, err)
@@ -33,7 +31,6 @@ func TestClientWorksInAnotherModule(t *testing.T) {
 		t.Fatalf("docs/client.md has no %s with %q", language, with)
 		return ""
 	}
-	require.Contains(t, string(readme), "\n```sh\n"+block("sh", "go mod init")+"```\n", "README.md has other commands")
 	folder := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(folder, "main.go"), []byte(block("go", "package main")), 0o600))
 	commands := strings.ReplaceAll(block("sh", "go mod init"), "/path/to/lockstep", root) + "go build -o /dev/null .\n"

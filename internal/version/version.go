@@ -41,5 +41,19 @@ func AddTo(root *cobra.Command, help string, args cobra.PositionalArgs) {
 
 // Line returns the output of `PROGRAM version`.
 func Line(program string) string {
-	return fmt.Sprintf("%s %s (%s, %s/%s)", program, String(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	return fmt.Sprintf("%s %s (%s, %s/%s%s)", program, String(), runtime.Version(), runtime.GOOS, runtime.GOARCH, commit())
+}
+
+// commit tells apart the builds that lead up to a release, which all have its version. It is empty if Go has recorded none.
+func commit() string {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return ""
+	}
+	for _, setting := range info.Settings {
+		if setting.Key == "vcs.revision" {
+			return fmt.Sprintf(", commit %.8s", setting.Value)
+		}
+	}
+	return ""
 }

@@ -12,9 +12,9 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-ARG VERSION=unknown
+ARG VERSION
 ARG TARGETARCH
-RUN GOARCH=$TARGETARCH make release VERSION=$VERSION BIN=/out && mkdir /out/data
+RUN GOARCH=$TARGETARCH make release ${VERSION:+VERSION=$VERSION} BIN=/out && mkdir /out/data
 
 FROM scratch
 COPY --from=build /out/release/lockstepd /out/release/lockstep /usr/bin/

@@ -1,0 +1,131 @@
+package e2e
+
+import (
+	"debug/buildinfo"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+)
+
+// TestRelease uses the files of `make dist` as the README and docs/install.md say. Comments name the reports of other
+// projects whose releases went wrong in some way.
+func TestRelease(t *testing.T) {
+	dist := os.Getenv("LOCKSTEP_E2E_DIST")
+	if dist == "" {
+		t.Skip("`make dist-check` builds the release and runs this")
+	}
+	for name, test := range map[string]func(t *testing.T, folder string){
+		"files": checkReleasedFiles, "README": followTheReadme, "services": installReleasedServices,
+	} {
+		t.Run(name, func(t *testing.T) {
+			folder := t.TempDir()
+			require.NoError(t, os.CopyFS(folder, os.DirFS(dist)))
+			test(t, folder)
+		})
+	}
+}
+
+func forThisProcessor(page string) string {
+	return strings.ReplaceAll(page, "_amd64", "_"+runtime.GOARCH)
+}
+
+func checkReleasedFiles(t *testing.T, folder string) {
+	sh := func(script string) string { return succeedIn(t, folder, "bash", "-eo", "pipefail", "-c", script) }
+	page := forThisProcessor(operatorPages(t))
+	for _, name := range regexp.MustCompile("`(lockstep[_-]\\S+\\.(?:gz|tgz|deb|whl))`").FindAllStringSubmatch(page, -1) {
+		assert.FileExists(t, filepath.Join(folder, name[1]))
+	}
+	checked := sh(block(t, page, "## The files of a release", "sh"))
+	for name := range strings.FieldsSeq(sh("ls lockstep*")) {
+		assert.Contains(t, checked, name+": OK") // etcd-io/etcd#19270
+	}
+	assert.NotContains(t, sh("tar -xzOf lockstep-client-*.tgz package/package.json"), `"scripts"`)
+
+	for archive := range strings.FieldsSeq(sh("ls lockstep_*64.tar.gz")) {
+		for entry := range strings.Lines(sh("tar -xzf " + archive + "; tar --numeric-owner -tvzf " + archive)) {
+			assert.Regexp(t, `^(-rw-r--r--|-rwxr-xr-x) 0/0 `, entry) // etcd-io/etcd#9701, #17278
+		}
+		name := strings.TrimSuffix(archive, ".tar.gz")
+		sh("grep --quiet github.com/hashicorp/raft@ " + name + "/THIRD_PARTY_LICENSES.txt")
+		parts := strings.Split(name, "_")
+		version, system, processor := parts[1], parts[2], parts[3]
+		for _, program := range []string{"lockstep", "lockstepd"} {
+			file := filepath.Join(folder, name, program)
+			info, err := buildinfo.ReadFile(file)
+			require.NoError(t, err)
+			assert.Contains(t, info.String(), "GOOS="+system)
+			assert.Contains(t, info.String(), "GOARCH="+processor)
+			if system != "linux" {
+				continue
+			}
+			sh("dpkg-deb --fsys-tarfile *_" + processor + ".deb | tar -xO ./usr/bin/" + program + " | cmp - " + file)
+			if processor == runtime.GOARCH { // without a C library: hashicorp/consul#65
+				assert.Contains(t, sh("chroot "+name+" /"+program+" version"), program+" "+version+" ")
+			}
+		}
+	}
+}
+
+// followTheReadme saves each program of the README, and runs each block of commands. It installs into a folder of its own.
+func followTheReadme(t *testing.T, folder string) {
+	text, err := os.ReadFile("../README.md")
+	require.NoError(t, err)
+	bin := t.TempDir()
+	readme := strings.NewReplacer("sudo ", "", "/usr/local/bin", bin).Replace(forThisProcessor(string(text)))
+	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
+	for _, m := range regexp.MustCompile("(?s)as `(first\\.\\w+)`:\n\n```\\w+\n(.*?)```").FindAllStringSubmatch(readme, -1) {
+		require.NoError(t, os.WriteFile(filepath.Join(folder, m[1]), []byte(m[2]), 0o600))
+	}
+	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(readme, -1)
+	require.Len(t, blocks, 5, "the installation, and four languages")
+	succeedIn(t, folder, "sh", "-ec", blocks[0][1])
+	dev := harness.Start(t, harness.Command{Path: filepath.Join(bin, "lockstepd"), Args: []string{"dev"}, Dir: folder})
+	harness.Eventually(t, "health", func() bool { return contains(dev.Output(), "The cluster is healthy") })
+	for _, commands := range blocks[1:] {
+		assert.Regexp(t, `holding with token \d+`, succeedIn(t, folder, "sh", "-ec", commands[1]))
+	}
+}
+
+// installReleasedServices runs a cluster of one node under systemd: from the package until it is purged, and then from the archive.
+func installReleasedServices(t *testing.T, folder string) {
+	page := forThisProcessor(operatorPages(t))
+	m := startMachine(t, folder)
+	install := func(heading string) {
+		out := m.run(t, strings.Replace(block(t, page, heading, "sh"), "# adapt it", "; sed -i '/^  n[23]:/d' /etc/lockstep/node.yaml", 1))
+		assert.Contains(t, out, "The configuration is valid for the user lockstep.")
+	}
+	pid := func() string {
+		return strings.TrimSpace(m.run(t, "systemctl show --value --property MainPID lockstepd"))
+	}
+	const (
+		deb   = " lockstep_*_" + runtime.GOARCH + ".deb"
+		ready = "export LOCKSTEP_CONFIG=$PWD/client/client.yaml LOCKSTEP_ENDPOINTS=10.0.0.1:7411; lockstep status --wait 1m; "
+	)
+	m.run(t, "dpkg-deb --extract"+deb+" /tmp/admin; PATH=$PATH:/tmp/admin/usr/bin\n"+block(t, page, "## A production cluster", "sh"))
+	// The node has a disk of its own.
+	m.run(t, "mkdir -p /var/lib/lockstep /srv/disk/lost+found; mount --bind /srv/disk /var/lib/lockstep")
+	install("### With the Debian package")
+	m.run(t, ready+"lockstep set /config precious; systemctl is-enabled lockstepd")
+
+	before := pid()
+	m.run(t, "dpkg --install"+deb)
+	assert.NotContains(t, []string{before, "0"}, pid(), "an upgrade restarts the node") // hashicorp/consul#8644
+	m.run(t, "systemctl stop lockstepd; dpkg --install"+deb)
+	assert.Equal(t, "0", pid(), "an upgrade leaves a stopped node alone") // hashicorp/consul#12147
+	m.run(t, "systemctl start lockstepd; dpkg --remove lockstep")
+	assert.Equal(t, "0", pid(), "a removal stops the node")
+	assert.Contains(t, m.run(t, "dpkg --install"+deb+"; systemctl start lockstepd; "+ready+"lockstep get /config"), "precious")
+	m.run(t, "dpkg --purge lockstep; test ! -e /var/lib/lockstep/log; test -e /etc/lockstep/node-key.pem")
+
+	m.run(t, "umount /var/lib/lockstep; rm -r /etc/lockstep /var/lib/lockstep; userdel lockstep")
+	install("### With the archive")
+	m.run(t, ready+"lockstep lock /a -- true")
+}

@@ -1,0 +1,61 @@
+package repotest
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// RELEASE in the Makefile is the version. Every other file that names one agrees with it.
+func TestVersionsAgree(t *testing.T) {
+	chdirToRoot(t)
+	find := func(file, pattern string) [][]string {
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		found := regexp.MustCompile(pattern).FindAllStringSubmatch(string(text), -1)
+		require.NotEmpty(t, found, "%s has no version", file)
+		return found
+	}
+	release := find("Makefile", `(?m)^RELEASE := (.+)`)[0][1]
+	for file, pattern := range map[string]string{
+		"CHANGELOG.md":                        `(?s)\A.*?\n## (\d\S+)`,
+		"README.md":                           `\*\*Version (\S+)`,
+		"client/python/pyproject.toml":        `(?m)^version = "(.+)"`,
+		"client/typescript/package.json":      `"version": "(.+)"`,
+		"client/typescript/package-lock.json": `"lockstep-client",\s+"version": "(.+)"`,
+	} {
+		for _, m := range find(file, pattern) {
+			assert.Equal(t, release, m[1], file)
+		}
+	}
+	artifact := regexp.MustCompile(`lockstep(?:[_-]client)?(?:[_:-]|@v)(v?\d+\.\d+\.\d+)`)
+	forEachPage(t, func(page, text string) {
+		for _, m := range artifact.FindAllStringSubmatch(text, -1) {
+			assert.Equal(t, release, m[1], "%s names %s", page, m[0])
+		}
+	})
+	for _, folder := range []string{"api", "e2e/compatibility", "engine", "nodes/group/raftwire"} {
+		assert.DirExists(t, filepath.Join(folder, "testdata/releases", release), "run make fixtures")
+	}
+}
+
+func TestOldGoGetsAWarning(t *testing.T) {
+	chdirToRoot(t)
+	for version, advice := range map[string]string{
+		"go1.25.12": "go1.26.10", "go1.26.8": "go1.26.10", "go1.27.2": "go1.27.3",
+		"go1.26.10": "", "go1.26.11": "", "go1.27.3": "", "go1.28.0": "",
+	} {
+		out, err := exec.CommandContext(t.Context(), "make", "go-check", "GO_PATCHED=go1.26.10 go1.27.3", "GO_VERSION="+version).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		if advice == "" {
+			assert.NotContains(t, string(out), "WARNING", version)
+		} else {
+			assert.Contains(t, string(out), "GOTOOLCHAIN="+advice, version)
+		}
+	}
+}

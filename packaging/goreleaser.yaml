@@ -1,0 +1,50 @@
+# The archives of `make dist`, which also builds the packages and the checksums. Nothing is published.
+version: 2
+project_name: lockstep
+
+snapshot:
+  version_template: "{{ .Env.VERSION }}"
+
+builds:
+  - &program
+    id: lockstepd
+    binary: lockstepd
+    main: ./cmd/lockstepd
+    targets: [linux_amd64, linux_arm64, darwin_amd64, darwin_arm64]
+    env: [CGO_ENABLED=0, GOFLAGS=-mod=readonly, GOWORK=off]
+    flags:
+      - -trimpath
+      # The programs are the same before and after the commit gets its tag.
+      - -buildvcs=false
+      # The profile comes from Linux. For macOS, the compiler skips the debugging information that the linker would drop.
+      - '{{ if eq .Os "linux" }}-pgo=cmd/lockstepd/release.pgo{{ else }}-gcflags=all=-dwarf=false{{ end }}'
+    mod_timestamp: "{{ .CommitTimestamp }}"
+    ldflags: ["-s -w -X lockstep/internal/version.version={{ .Version }}"]
+  - <<: *program
+    id: lockstep
+    binary: lockstep
+    main: ./cmd/lockstep
+
+archives:
+  - name_template: "lockstep_{{ .Version }}_{{ .Os }}_{{ .Arch }}"
+    wrap_in_directory: true
+    # Owners, modes and times must not depend on who builds the archive, or when.
+    builds_info: {owner: root, group: root, mode: 0755}
+    files:
+      - src: LICENSE
+        info: &text {owner: root, group: root, mode: 0644, mtime: "{{ .CommitDate }}"}
+      - {src: "{{ .Env.NOTICES }}", strip_parent: true, info: *text}
+      - {src: "{README,CHANGELOG,SECURITY}.md", info: *text}
+      - {src: "docs/*.{md,png,svg}", info: *text}
+      - {src: "packaging/{grafana,haproxy,systemd}/*", info: *text}
+      - {src: "packaging/prometheus/{alerts,prometheus}.yaml", info: *text}
+      - {src: packaging/debian/node.yaml, strip_parent: true, info: *text}
+
+# Go programs get the client from this archive.
+source:
+  enabled: true
+  name_template: "lockstep_{{ .Version }}_source"
+  prefix_template: "lockstep_{{ .Version }}_source/"
+
+checksum:
+  disable: true
