@@ -223,12 +223,12 @@ $(REDLOCK): $(FAILOVER)/package.json $(FAILOVER)/package-lock.json
 redis-clients redis-failover: export LOCKSTEP_E2E_BIN := $(abspath $(BIN))
 
 .PHONY: redis-clients
-redis-clients: service $(REDLOCK) ## four libraries for Redis count under locks while nodes fail, and lose nothing (needs python3-redis)
+redis-clients: service $(REDLOCK) ## libraries for Redis count under locks while nodes fail, and lose nothing (needs python3-redis)
 	@cd $(FAILOVER) && $(GO_TEST) -count=1 -parallel 3 -short | (cd $(CURDIR) && $(REPORT))
 
 .PHONY: redis-failover
 redis-failover: service $(REDLOCK) ## the same beside Redis with Sentinel, as a table; each fault COUNT times (needs redis-server)
-	@cd $(FAILOVER) && $(GO) test -vet=off -count=1 -parallel 2 -timeout 2h -runs $(COUNT)
+	@cd $(FAILOVER) && $(GO) test -vet=off -count=1 -parallel 2 -timeout 2h -run UnderLocks -runs $(COUNT)
 
 # With the guest's flags, so that it compiles little that the guest has not.
 .PHONY: wasip1

@@ -7,4 +7,6 @@
 //
 // All workers know one address, at which a balancer leads to the servers that take writes. Each run has new servers and one fault.
 // Every counter must advance before the fault, during it, and after it has healed.
+//
+// A second test has no balancer. Its clients ask the nodes of Lockstep as Sentinels, with TLS and a password.
 package failover

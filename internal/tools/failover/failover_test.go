@@ -55,7 +55,7 @@ func play(t *testing.T, services []service, faults []fault) []result {
 func run(t *testing.T, s service, f fault) (results []result) {
 	c := s.start(t)
 	b := startBalancer(t, c.writable)
-	w := startWorkers(t, b.address)
+	w := startWorkers(t, librariesAt(b.address))
 	w.awaitProgress(t, "before the fault")
 
 	leader := c.leader()

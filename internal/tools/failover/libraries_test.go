@@ -20,7 +20,7 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// lock is one worker's lock. It has a client of its own, with default settings.
+// lock is one worker's lock. The two workers of a counter have different clients.
 type lock struct {
 	// take makes one attempt. That another worker has the lock is no error.
 	take func() (bool, error)
@@ -29,14 +29,21 @@ type lock struct {
 
 type newLock func(key string, ttl time.Duration) lock
 
-var libraries = []struct {
+type library struct {
 	name  string
-	start func(t *testing.T, address string) newLock
-}{
-	{"redis-py", program("/usr/bin/python3", "locks.py")},
-	{"redlock", program("node", "locks.mjs")},
-	{"redislock", startRedislock},
-	{"redsync", startRedsync},
+	start func(*testing.T) newLock
+}
+
+// librariesAt returns libraries that know only one address, and have default settings.
+func librariesAt(address string) []library {
+	return []library{
+		{"redis-py", program("/usr/bin/python3", "locks.py", "redis://"+address)},
+		{"redlock", program("node", "locks.mjs", "redis://"+address)},
+		{"redislock", func(t *testing.T) newLock {
+			return startRedislock(t, func() *redis.Client { return goRedis(t, address) })
+		}},
+		{"redsync", func(t *testing.T) newLock { return startRedsync(t, address) }},
+	}
 }
 
 func init() { logging.Disable() } // go-redis would report each broken connection
@@ -47,9 +54,9 @@ func goRedis(t *testing.T, address string) *redis.Client {
 	return c
 }
 
-func startRedislock(t *testing.T, address string) newLock {
+func startRedislock(t *testing.T, newClient func() *redis.Client) newLock {
 	return func(key string, ttl time.Duration) lock {
-		c := goRedis(t, address)
+		c := newClient()
 		var held *redislock.Lock
 		take := func() (_ bool, err error) {
 			held, err = redislock.Obtain(t.Context(), c, key, ttl, nil)
@@ -77,11 +84,11 @@ func startRedsync(t *testing.T, address string) newLock {
 	}
 }
 
-// program runs the library of another language. The program prints its port, and has one client for each connection to it.
+// program runs the library of another language. The program prints its port, and has one lock for each connection to it.
 // It answers the lines "take KEY MILLISECONDS" and "free" with "yes", "no" or an error.
-func program(interpreter, file string) func(*testing.T, string) newLock {
-	return func(t *testing.T, address string) newLock {
-		command := harness.Command{Path: find(t, interpreter), Args: []string{file, "redis://" + address}}
+func program(interpreter string, args ...string) func(*testing.T) newLock {
+	return func(t *testing.T) newLock {
+		command := harness.Command{Path: find(t, interpreter), Args: args}
 		port := harness.Start(t, command).Line(t, "port ")
 		return func(key string, ttl time.Duration) lock {
 			conn, err := net.Dial("tcp", "127.0.0.1:"+port)

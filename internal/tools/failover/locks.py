@@ -1,13 +1,21 @@
 """Takes and frees locks with redis-py, as `program` in libraries_test.go describes."""
+import random
 import socketserver
 import sys
 
 import redis
 
 
+def discover(ca, password, *addresses):
+    options = dict(password=password, ssl=True, ssl_ca_certs=ca, socket_timeout=3)
+    nodes = [address.split(":") for address in addresses]
+    random.shuffle(nodes)
+    return redis.Sentinel(nodes, sentinel_kwargs=options, **options).master_for("mymaster")
+
+
 class Worker(socketserver.StreamRequestHandler):
     def handle(self):
-        self.client = redis.Redis.from_url(sys.argv[1])
+        self.client = redis.Redis.from_url(sys.argv[1]) if len(sys.argv) == 2 else discover(*sys.argv[1:])
         for line in self.rfile:
             verb, *args = line.decode().split()
             try:

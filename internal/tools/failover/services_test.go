@@ -63,7 +63,10 @@ func (c *cluster) names() (names []string) {
 
 // startLockstep starts three nodes. Each has some of the clients, so a fault hits the own node of some and the leader of others.
 func startLockstep(t *testing.T) *cluster {
-	nodes := harness.StartCluster(t, harness.Options{Redis: true, Relayed: true, OwnHosts: true})
+	return clusterOf(t, harness.StartCluster(t, harness.Options{Redis: true, Relayed: true, OwnHosts: true}))
+}
+
+func clusterOf(t *testing.T, nodes *harness.Cluster) *cluster {
 	c := &cluster{relay: nodes.Relay, leader: func() int { return slices.Index(nodes.Nodes, nodes.WaitLeader(t)) }}
 	for _, n := range nodes.Nodes {
 		c.servers = append(c.servers, &server{name: n.Name, address: n.Redis, process: n.Process, restart: func() { n.Start(t) }})
@@ -80,8 +83,13 @@ func startLockstep(t *testing.T) *cluster {
 		}
 		return ready
 	}
-	harness.Eventually(t, "readiness of all nodes", func() bool { return len(c.writable()) == len(c.servers) })
+	c.awaitReadiness(t)
 	return c
+}
+
+func (c *cluster) awaitReadiness(t *testing.T) {
+	t.Helper()
+	harness.Eventually(t, "readiness of all nodes", func() bool { return len(c.writable()) == len(c.servers) })
 }
 
 // startRedis starts a master and a replica, which sync each write as Lockstep does, and three Sentinels.

@@ -77,11 +77,11 @@ type workers struct {
 	stop     context.CancelFunc
 }
 
-func startWorkers(t *testing.T, address string) *workers {
+func startWorkers(t *testing.T, libraries []library) *workers {
 	ctx, stop := context.WithCancel(t.Context())
 	w := &workers{stop: stop}
 	for _, library := range libraries {
-		newLock := library.start(t, address)
+		newLock := library.start(t)
 		for i, work := range works() {
 			c := &counter{library: library.name, key: fmt.Sprintf("%s:%d", library.name, i), work: work}
 			w.counters = append(w.counters, c)
