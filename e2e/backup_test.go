@@ -246,7 +246,9 @@ func TestRestoreBringsBackRevokedPasswords(t *testing.T) {
 	run, node, file := operating(t, c), c.Nodes[0], filepath.Join(t.TempDir(), "x.backup")
 	password := regexp.MustCompile(`lockstep_\w+`).FindString(run(0, "passwords issue ci"))
 	require.Equal(t, "+OK", inlineRedis(t, node.Redis, nil)("SET job v EX 300"))
+	require.Equal(t, ":1", inlineRedis(t, node.Redis, nil)("INCR fence"))
 	run(0, "backup save "+file)
+	require.Equal(t, ":2", inlineRedis(t, node.Redis, nil)("INCR fence"))
 	run(0, "passwords revoke "+password)
 	node.Kill(t)
 	c.Wipe(t, node)
@@ -258,4 +260,6 @@ func TestRestoreBringsBackRevokedPasswords(t *testing.T) {
 	redis := inlineRedis(t, node.Redis, nil)
 	assert.Equal(t, "+OK", redis("AUTH "+password))
 	assert.Regexp(t, `^:3[56]\d\d$`, redis("TTL job"))
+	assert.Regexp(t, "^-ERR .*restored.*fencing counter", redis("INCR fence"), "it must not give 2 again")
+	assert.Equal(t, []string{":1", "+OK", ":101"}, []string{redis("DEL fence"), redis("SET fence 100"), redis("INCR fence")})
 }

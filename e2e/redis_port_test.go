@@ -39,13 +39,14 @@ func inlineRedis(t *testing.T, address string, cfg *tls.Config) func(command str
 }
 
 func TestOperatorRunsARedisPort(t *testing.T) {
-	c := harness.StartCluster(t, harness.Options{Redis: true, Serve: []string{"--redis-anonymous=", "--redis-plain=false"}})
+	c := harness.StartCluster(t, harness.Options{Redis: true, Serve: []string{"--redis-anonymous=", "--redis-plain=false", "--redis-tls12"}})
 	run, follower := operating(t, c), c.Followers(c.WaitLeader(t))[0]
 	password := regexp.MustCompile(`lockstep_\w+`).FindString(run(0, "passwords issue ci"))
 	own, err := c.Credentials()
 	require.NoError(t, err)
 	bare := own.ClientTLS("")
 	bare.NextProtos, bare.Certificates, bare.GetClientCertificate = nil, nil, nil
+	bare.MinVersion, bare.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
 	ci, operator := inlineRedis(t, follower.Redis, bare), inlineRedis(t, follower.Redis, own.ClientTLS("any"))
 
 	assert.Regexp(t, "^-ERR .*requires TLS: use rediss://", inlineRedis(t, follower.Redis, nil)("PING"))

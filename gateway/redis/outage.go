@@ -6,7 +6,7 @@ import (
 )
 
 // Redis clients stay with a connection as long as it is open, whatever it answers. So a node that cannot serve closes its connections,
-// and the load balancer sends their successors to another node.
+// and the load balancer or Sentinel discovery sends their successors to another node.
 
 const (
 	// readyInterval is how often a Server asks its node whether it can serve.

@@ -1,0 +1,59 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
+)
+
+// TestMovingFromRedis follows "How to move" as printed, on the cluster of the install page. Each node has a network namespace, so
+// no address or port has to change.
+func TestMovingFromRedis(t *testing.T) {
+	testenv.Slow(t, "follows two pages of the documentation")
+	for _, program := range []string{"/usr/sbin/haproxy", "redis-cli", "ip", "unshare"} {
+		testenv.Program(t, program)
+	}
+	if os.Geteuid() != 0 || exec.Command("unshare", "--net", "/usr/bin/python3", "-c", "import redis").Run() != nil {
+		t.Skip("needs root, network namespaces and python3-redis")
+	}
+	dir := t.TempDir()
+	saveCodeBlocks(t, dir, "install", "A production cluster")
+	require.Equal(t, 7, saveCodeBlocks(t, dir, "redis", "How to move"), "the script must use each block")
+	root, err := filepath.Abs("..")
+	require.NoError(t, err)
+	shell := harness.Start(t, harness.Command{
+		Path: testenv.Program(t, "unshare"), Dir: dir,
+		Args: []string{"--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", root + "/e2e/testdata/redis_move.sh", root},
+		Env:  []string{"PATH=" + filepath.Dir(harness.Binary(t, "lockstep")) + ":/usr/sbin:" + os.Getenv("PATH")},
+	})
+	t.Cleanup(func() { t.Log(shell.Output()) })
+	for _, stage := range []string{"installed", "moved", "balanced", "failed over"} {
+		shell.Line(t, "done: "+stage)
+	}
+	require.Zero(t, shell.Wait(t))
+}
+
+// saveCodeBlocks writes the blocks in a section of a page to files such as redis-2.sh, and returns their number.
+func saveCodeBlocks(t *testing.T, dir, page, heading string) int {
+	t.Helper()
+	text, err := os.ReadFile("../docs/" + page + ".md")
+	require.NoError(t, err)
+	_, section, _ := strings.Cut(string(text), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	blocks, count := regexp.MustCompile("(?s)```(\\w+)\n(.*?)```").FindAllStringSubmatch(section, -1), map[string]int{}
+	for _, block := range blocks {
+		language := block[1]
+		count[language]++
+		require.NoError(t, os.WriteFile(fmt.Sprintf("%s/%s-%d.%s", dir, page, count[language], language), []byte(block[2]), 0o600))
+	}
+	return len(blocks)
+}
