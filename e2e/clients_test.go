@@ -39,6 +39,13 @@ func TestClients(t *testing.T) {
 	t.Run("proxies", func(t *testing.T) { clientsWorkBehindProxies(t, all) })
 	t.Run("unreliable proxy", func(t *testing.T) { clientsBearLostAndRepeatedRequests(t, all) })
 	t.Run("equal watches", func(t *testing.T) { clientsShareEqualWatches(t, all) })
+	t.Run("organisation", func(t *testing.T) {
+		withEachAuthority(t, func(t *testing.T, o organisation) {
+			t.Helper()
+			o.replacesItsAuthority(t, all)
+		})
+	})
+	t.Run("impostor", func(t *testing.T) { clientsIgnoreTheCommonName(t, all) })
 	// These mostly sleep.
 	t.Run("missed events", func(t *testing.T) {
 		t.Parallel()

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -39,6 +40,7 @@ func TestOrganisationsOwnCertificates(t *testing.T) {
 		t.Helper()
 		o.admitsOnlyNamedClients(t)
 		o.admitsOnlyMembers(t)
+		o.refusesARestoreWhileItRuns(t)
 		o.replacesItsAuthority(t, nil /* clients */)
 	})
 }
@@ -76,6 +78,7 @@ func startOrganisation(t *testing.T, script string) organisation {
 func (o organisation) generate(t *testing.T, authority string) {
 	t.Helper()
 	clientScript(t, o.dir, fmt.Sprintf(`umask 77; mkdir %[1]s; cd %[1]s; bash -eu "$root"/e2e/testdata/organisation/%s`, authority, o.script))
+	time.Sleep(time.Second) // certificates and revocations have their dates in whole seconds
 }
 
 // mount replaces all files at once, as Kubernetes does: it renames a symbolic link.
@@ -175,6 +178,17 @@ func (o organisation) admitsOnlyMembers(t *testing.T) {
 	t.Helper()
 	o.intrude(t, "n2", "stranger", "dns:*.test.example.com", "belongs to a client, stranger")
 	o.intrude(t, "n8", "nodes", "dns:*.locks.example.com", "n8 is not a member")
+}
+
+// refusesARestoreWhileItRuns needs the restore to ask the other nodes with the shared certificate.
+func (o organisation) refusesARestoreWhileItRuns(t *testing.T) {
+	t.Helper()
+	o.Must(t, "backup", "save", o.dir+"/backup")
+	clientScript(t, o.dir, `sed 's|ca.pem|mounted/ca.crt|; s|node.pem|mounted/nodes/tls.crt|; s|node-key.pem|mounted/nodes/tls.key|' `+
+		o.Layout().Config("n1")+` | awk '1; /^tls:/ { print "  nodes: [\"dns:*.locks.example.com\"]" }' > node.yaml`)
+	code, output := o.Run(t, "backup", "restore", o.dir+"/backup", "--node-config", o.dir+"/node.yaml")
+	assert.NotZero(t, code)
+	assert.Contains(t, output, "n1, n2, n3; if they still have a quorum")
 }
 
 // replacesItsAuthority shows that all processes read new files: in the end, nobody accepts the old ones.

@@ -13,6 +13,9 @@ from ._config import Config
 from ._errors import ConfigError
 from ._files import is_pem
 
+# Lets the user trust an issuing authority without its root. The module ssl names this flag only from Python 3.10 on.
+_PARTIAL_CHAIN = 0x80000
+
 
 class Certificates:
     def __init__(self, config: Config) -> None:
@@ -40,6 +43,8 @@ class Certificates:
 
     def _load(self) -> Any:
         config, context = self._config, self.ssl.SSLContext(self.ssl.PROTOCOL_TLS_CLIENT)
+        context.verify_flags |= _PARTIAL_CHAIN
+        context.hostname_checks_common_name = False  # many authorities sign any common name
         context.set_alpn_protocols(["http/1.1"])
         with _as_file(config.ca) as ca, _as_file(config.cert) as cert, _as_file(config.key) as key:
             context.load_verify_locations(ca)

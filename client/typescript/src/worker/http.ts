@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { Agent, request } from "node:https";
-import { createSecureContext, type SecureContext } from "node:tls";
+import { checkServerIdentity, createSecureContext, type SecureContext } from "node:tls";
 import { splitAddress } from "../address.js";
 import * as errors from "../errors.js";
 import { isPEM } from "../protocol.js";
@@ -57,7 +57,9 @@ export function certificates(config: Config): () => SecureContext {
     try {
       const texts = given.map((value) => (isPEM(value) ? value : readFileSync(value, "utf8")));
       if (!texts.every(isPEM)) throw new Error("a file is not PEM");
-      if (texts.join() !== loaded) context = createSecureContext({ ca: texts[0], cert: texts[1], key: texts[2] });
+      // The user may trust an issuing authority without its root.
+      const options = { ca: texts[0], cert: texts[1], key: texts[2], allowPartialTrustChain: true };
+      if (texts.join() !== loaded) context = createSecureContext(options);
       loaded = texts.join();
     } catch (error) {
       const files = given.filter((value) => !isPEM(value)).join(", ") || "that were given as text";
@@ -100,6 +102,8 @@ export class Connections {
       maxCachedSessions: 0, // a resumed session would keep a certificate that was renewed since
       servername,
       rejectUnauthorized: true,
+      // Only DNS names count: many authorities sign any common name.
+      checkServerIdentity: (name, shown) => checkServerIdentity(name, { ...shown, subject: { ...shown.subject, CN: "" } }),
       ALPNProtocols: ["http/1.1"],
       lookup: this.name.lookup,
     });
