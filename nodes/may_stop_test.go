@@ -29,3 +29,9 @@ func TestMayStopOnlyIfTheOthersAreAQuorum(t *testing.T) {
 		c.Await("the new disk to count", allMay)
 	})
 }
+
+func TestOnlyVoterMayNeverStop(t *testing.T) {
+	inCluster(t, nodestest.Config{Nodes: 1}, func(t *testing.T, c *nodestest.Cluster) {
+		require.ErrorIs(t, c.Node(c.Leader()).MayStop(), nodes.ErrFewVoters)
+	})
+}

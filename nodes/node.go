@@ -231,6 +231,9 @@ func (n *Node) MayStop() error {
 			others++
 		}
 	}
+	if voters == 1 || voters == 2 {
+		return fmt.Errorf("%w without this node: %w", ErrNoQuorum, ErrFewVoters)
+	}
 	if others <= voters/2 {
 		return fmt.Errorf("%w: without this node, only %d of its %d voters would work; to see the others, run `lockstep status`",
 			ErrNoQuorum, others, voters)

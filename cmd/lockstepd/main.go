@@ -57,7 +57,7 @@ directory in use; 78 configuration, certificates or data directory unusable.`,
 		return usagef("%s: %w", cmd.Name(), suggest.Flag(cmd, err))
 	})
 	root.AddCommand(serveCommand(stdout, stderr), healthCommand(stdout, settings.StandardFile), devCommand(stdout), certsCommand(stdout),
-		recoverCommand(stdout), manual.Command("lockstepd", version.String()))
+		prestopCommand(stdout), recoverCommand(stdout), manual.Command("lockstepd", version.String()))
 	version.AddTo(root, "", noArgs)
 	span.ExtendFlags(root)
 	return root

@@ -1,0 +1,78 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/internal/settings"
+	"lockstep/nodes"
+)
+
+const (
+	// prestopAttempt bounds one request to the node.
+	prestopAttempt = 5 * time.Second
+	// prestopUnready is how long a node must be unable to serve before it counts as useless. An election takes much less.
+	prestopUnready = 10 * time.Second
+	// prestopLinger lets load balancers take the node out. Nodes that are stopped together also all get their answers in that time.
+	prestopLinger = 5 * time.Second
+)
+
+// prestopCommand returns `lockstepd prestop`. It reads no configuration file, because that may already be the next version's.
+func prestopCommand(stdout io.Writer) *cobra.Command {
+	loaded := settings.New()
+	cmd := &cobra.Command{
+		Use:   "prestop",
+		Short: "Wait while the quorum needs the node on this machine",
+		Long: `A preStop hook for Kubernetes. It waits until "lockstepd health --may-stop" would succeed, and then
+for 5 more seconds, in which load balancers take the node out.
+
+It does not wait for the quorum if that would be useless: if the node has been unable to serve for
+10 seconds, or if the cluster has fewer than three voters. It exits with 1 after --timeout.`,
+		Example: `  lockstepd prestop --admin-listen :7421 --timeout 1h`,
+		Args:    noArgs,
+	}
+	timeout := cmd.Flags().Duration("timeout", time.Hour, "how long to wait for the other nodes")
+	cmd.Flags().AddFlag(loaded.Flags.Lookup("admin-listen"))
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		why, err := awaitStop(*timeout, func(path string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), prestopAttempt)
+			defer cancel()
+			_, err := askAdmin(ctx, loaded.Admin, path)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		fmt.Fprintln(stdout, why)
+		time.Sleep(prestopLinger)
+		return nil
+	}
+	return cmd
+}
+
+// awaitStop returns why the node may stop, or its last refusal after timeout. ask requests a path of the admin HTTP server.
+func awaitStop(timeout time.Duration, ask func(path string) error) (why string, err error) {
+	began := time.Now()
+	for lastReady := began; ; time.Sleep(time.Second) {
+		refusal := ask("/may-stop")
+		switch {
+		case refusal == nil:
+			return "the cluster keeps its quorum without this node", nil
+		case strings.Contains(refusal.Error(), nodes.ErrFewVoters.Error()): // the node runs this same program
+			return nodes.ErrFewVoters.Error(), nil
+		case time.Since(began) >= timeout:
+			return "", refusal
+		case ask("/readyz") == nil:
+			lastReady = time.Now()
+		case time.Since(lastReady) >= prestopUnready:
+			return "this node does not serve", nil
+		}
+	}
+}
