@@ -34,6 +34,7 @@ func TestOldRulesDoNotReadmitAStolenKey(t *testing.T) {
 
 	assert.Contains(t, run(0, "load", file, "--dry-run"), "- certificates of ann issued before ")
 	assert.Contains(t, run(75, "load", file), "certificates of ann issued before ")
+	run(0, "load", file, "--yes", "--keep-revocations")
 	assert.Contains(t, run(0), "REVOKED", "nothing has been changed")
 	assert.Contains(t, run(0, "load", file, "--yes"), "- certificates of ann issued before ")
 	assert.NotContains(t, run(0), "REVOKED")

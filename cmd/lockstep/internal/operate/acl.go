@@ -264,13 +264,20 @@ a revocation that the cluster has, because it accepts these certificates again.`
 		Args: cli.ExactArgs("FILE"),
 	}
 	flags := addACLFlags(cmd)
+	keep := cmd.Flags().Bool("keep-revocations", false, "keep the cluster's revocations, too; use it if a deployment loads the file")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		next, version, err := readACL(args[0])
+		loaded, version, err := readACL(args[0])
 		if err != nil {
 			return err
 		}
 		flags.file, flags.version = args[0], version
 		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
+			next := loaded
+			if *keep {
+				for _, r := range access.Readmitted(now.ACL, loaded) {
+					next = access.Revoke(next, r)
+				}
+			}
 			if ended := access.Readmitted(now.ACL, next); len(ended) > 0 && !flags.yes && !flags.dryRun {
 				for _, r := range ended {
 					out.Notef("%s would be accepted again.", render.Certificates(r))
