@@ -150,7 +150,7 @@ nightly: nightly-tests nightly-sim nightly-real ## all that is slow or statistic
 nightly-tests nightly-real: STRICT := 1
 nightly-tests: unit race probes cover fuzz alerts mypy windows ## its first part: all tests within one process
 nightly-sim: mutants reaches sim-nightly tla tla-trace ## its second part: the simulator and the specifications
-nightly-real: e2e browser redis-clients chaos-nightly package dist-check ## its third part: real processes, other languages and servers
+nightly-real: e2e browser redis-clients chaos-nightly kubernetes package dist-check ## its third part: real processes, other languages and servers
 
 .PHONY: properties
 properties: ## the long property tests of the engine, against both of its models
@@ -229,6 +229,21 @@ redis-clients: service $(REDLOCK) ## libraries for Redis count under locks while
 .PHONY: redis-failover
 redis-failover: service $(REDLOCK) ## the same beside Redis with Sentinel, as a table; each fault COUNT times (needs redis-server)
 	@cd $(FAILOVER) && $(GO) test -vet=off -count=1 -parallel 2 -timeout 2h -run UnderLocks -runs $(COUNT)
+
+# Debian has no packages of these. Without micromamba, they must be in the PATH.
+KUBERNETES := $(TOOLS)/kubernetes/1.34.3
+$(KUBERNETES)/bin/kube-apiserver:
+	@rm -rf '$(KUBERNETES)'; ! command -v micromamba > /dev/null || \
+	  micromamba create --quiet --yes --prefix '$(abspath $(KUBERNETES))' --override-channels -c conda-forge \
+	    kubernetes-{server,client}==$(notdir $(KUBERNETES)) etcd==3.4.16 coredns==1.8.4 kubernetes-helm==4.2.0
+
+.PHONY: kubernetes
+kubernetes: export LOCKSTEP_E2E_KUBERNETES := $(abspath $(BIN))/kubernetes
+kubernetes: service $(KUBERNETES)/bin/kube-apiserver ## the Helm chart on a real control plane, with locks held (as root; RUN=Chart/drain)
+	@PATH='$(abspath $(KUBERNETES))/bin':$$PATH; rm -rf "$$LOCKSTEP_E2E_KUBERNETES"; \
+	  hash kube-{apiserver,controller-manager,scheduler,proxy} kubectl etcd coredns helm || \
+	    { echo 'SKIPPED: the tests of the chart need these programs, or micromamba to fetch them'; exit; }; \
+	  $(E2E) -parallel 3 -exec '$(abspath e2e/kubernetes/testdata/control-plane.sh)' $(CHOSEN) ./e2e/kubernetes | $(REPORT)
 
 # With the guest's flags, so that it compiles little that the guest has not.
 .PHONY: wasip1

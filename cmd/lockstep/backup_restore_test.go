@@ -8,8 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -43,27 +41,4 @@ func TestRestoreOnARunningNodeIsNoReasonToMoveItsData(t *testing.T) {
 	assert.NotContains(t, running, "move")
 	require.NoError(t, d.Close())
 	assert.Contains(t, restore(), "move the old data away")
-}
-
-// TestRestoreAsInKubernetes gives the command the configuration and the flags of packaging/kubernetes. All nodes share that
-// configuration, so it names none of them.
-func TestRestoreAsInKubernetes(t *testing.T) {
-	packaged := func(name string) string {
-		data, err := os.ReadFile(filepath.Join("../../packaging/kubernetes", name))
-		require.NoError(t, err)
-		return string(data)
-	}
-	_, config, _ := strings.Cut(packaged("lockstep.yaml"), "node.yaml: |\n")
-	config, _, _ = strings.Cut(config, "\n---")
-	dir := t.TempDir()
-	file := filepath.Join(dir, "node.yaml")
-	require.NoError(t, os.WriteFile(file, []byte(strings.Replace(config, "/var/lib/lockstep", filepath.Join(dir, "data"), 1)), 0o600))
-	args := []string{"backup", "restore", dir}
-	for _, flag := range regexp.MustCompile(`- (--\S+)`).FindAllStringSubmatch(packaged("restore.yaml"), -1) {
-		args = append(args, strings.Replace(flag[1], "/etc/lockstep/node.yaml", file, 1))
-	}
-	var out bytes.Buffer
-	code, _ := run(args, io.Discard, &out)
-	assert.Equal(t, cli.ExitFailure, code)
-	assert.Contains(t, out.String(), dir+" contains no backup file")
 }

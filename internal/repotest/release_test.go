@@ -28,6 +28,7 @@ func TestVersionsAgree(t *testing.T) {
 		"client/python/pyproject.toml":        `(?m)^version = "(.+)"`,
 		"client/typescript/package.json":      `"version": "(.+)"`,
 		"client/typescript/package-lock.json": `"lockstep-client",\s+"version": "(.+)"`,
+		"packaging/helm/lockstep/Chart.yaml":  `(?m)^(?:version|appVersion): "?([^"\s]+)`,
 	} {
 		for _, m := range find(file, pattern) {
 			assert.Equal(t, release, m[1], file)

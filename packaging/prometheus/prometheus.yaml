@@ -10,8 +10,6 @@ scrape_configs:
     scheme: https
     static_configs:
       - targets: [10.0.0.1:7421, 10.0.0.2:7421, 10.0.0.3:7421]
-    # In Kubernetes: [lockstep-0.lockstep.lockstep.svc:7421, lockstep-1.lockstep.lockstep.svc:7421, lockstep-2.lockstep.lockstep.svc:7421]
-    # Service discovery would forget a node whose pod cannot start, and no alert would fire.
     tls_config:
       ca_file: /etc/prometheus/lockstep/ca.pem
       server_name: node.lockstep.internal # a name in the certificate of every node

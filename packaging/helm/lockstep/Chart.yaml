@@ -1,0 +1,7 @@
+apiVersion: v2
+name: lockstep
+description: A distributed lock service with fair queues and fencing tokens
+type: application
+version: 0.1.0
+appVersion: "0.1.0"
+keywords: [locks, leader-election, raft]

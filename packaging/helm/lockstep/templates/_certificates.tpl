@@ -1,0 +1,27 @@
+{{- /* The subject of each certificate, by the suffix of its Secret. Only that of the nodes has DNS names. */ -}}
+{{- define "lockstep.certificates" -}}
+{{- $name := include "lockstep.name" . -}}
+nodes:
+  commonName: Lockstep nodes
+  dnsNames:
+    - "*.{{ include "lockstep.nodesHost" . }}"
+    - {{ include "lockstep.nodesHost" . }}
+    - {{ include "lockstep.serviceHost" . }}
+    - {{ $name }}.{{ .Release.Namespace }}.svc
+    - {{ $name }}.{{ .Release.Namespace }}
+    - {{ $name }}
+    - {{ include "lockstep.serverName" . }}
+    {{- range .Values.tls.extraNames }}
+    - {{ quote . }}
+    {{- end }}
+operator:
+  commonName: {{ first .Values.operators | quote }}
+{{- if .Values.monitoring.serviceMonitor }}
+prometheus:
+  commonName: prometheus
+{{- end }}
+{{- range uniq .Values.clients }}
+client-{{ . }}:
+  commonName: {{ quote . }}
+{{- end }}
+{{- end -}}

@@ -1,0 +1,65 @@
+{{- /* The options that the other templates rely on. */ -}}
+{{- define "lockstep.fixedConfig" -}}
+cluster: {{ include "lockstep.cluster" . | quote }}
+listen: ":7411"
+data: /var/lib/lockstep
+operators: {{ toJson .Values.operators }}
+backup:
+  directory: /var/backups/lockstep
+admin:
+  listen: ":7421"
+redis:
+  listen: {{ .Values.redis.enabled | ternary ":6379" "" | quote }}
+tls:
+  ca: ca.crt
+  certificate: tls.crt
+  key: tls.key
+  nodes: ["dns:*.{{ include "lockstep.nodesHost" . }}"]
+{{- end -}}
+
+{{- /* All options except the lists of nodes, because a change of replicas must not restart the nodes that stay. */ -}}
+{{- define "lockstep.config" -}}
+{{- $fixed := include "lockstep.fixedConfig" . | fromYaml }}
+{{- range $key, $value := .Values.config }}
+  {{- if and (kindIs "map" $value) (kindIs "map" (get $fixed $key)) }}
+    {{- range keys $value }}
+      {{- if hasKey (get $fixed $key) . }}
+        {{- fail (printf "the chart sets config.%s.%s itself: remove it" $key .) }}
+      {{- end }}
+    {{- end }}
+  {{- else if or (hasKey $fixed $key) (has $key (list "node" "advertise" "members")) }}
+    {{- fail (printf "the chart sets config.%s itself: remove it" $key) }}
+  {{- end }}
+{{- end }}
+{{- $defaults := dict "admin" (dict "principals" (list "prometheus")) }}
+{{- merge $fixed (deepCopy (.Values.config | default dict)) $defaults | toYaml }}
+{{- end -}}
+
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "lockstep.metadata" (list . "-nodes") | nindent 2 }}
+data:
+  node.yaml: |
+    {{- $members := include "lockstep.members" . | fromYaml }}
+    {{- $lists := dict "members" $members }}
+    {{- if .Values.redis.enabled }}
+      {{- $sentinels := values $members | sortAlpha | join "," | replace ":7411" ":6379" | splitList "," }}
+      {{- $lists = set $lists "redis" (dict "sentinels" $sentinels) }}
+    {{- end }}
+    {{- merge (include "lockstep.config" . | fromYaml) $lists | toYaml | nindent 4 }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "lockstep.metadata" (list . "-client") | nindent 2 }}
+data:
+  # The first endpoint needs no fresh answer of the DNS. The second one works while no node is ready.
+  client.yaml: |
+    clusters:
+      {{ include "lockstep.cluster" . | quote }}:
+        endpoints: ["{{ include "lockstep.serviceHost" . }}:7411", "{{ include "lockstep.nodesHost" . }}:7411"]
+        server-name: {{ include "lockstep.serverName" . }}
+        ca: ca.crt
+        cert: tls.crt
+        key: tls.key

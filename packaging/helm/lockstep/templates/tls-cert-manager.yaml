@@ -1,0 +1,46 @@
+{{- if eq .Values.tls.source "cert-manager" }}
+{{- $name := include "lockstep.name" . }}
+{{- if not .Values.tls.issuerRef }}
+apiVersion: cert-manager.io/v1
+kind: Issuer
+metadata:
+  {{- include "lockstep.metadata" (list . "-self-signed") | nindent 2 }}
+spec:
+  selfSigned: {}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  {{- include "lockstep.metadata" (list . "-authority") | nindent 2 }}
+spec:
+  isCA: true
+  commonName: {{ $name }} authority
+  secretName: {{ $name }}-authority
+  duration: 87600h0m0s
+  # With the same key, certificates from before and after a renewal of the authority accept each other.
+  privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Never}
+  issuerRef: {kind: Issuer, name: {{ $name }}-self-signed}
+---
+apiVersion: cert-manager.io/v1
+kind: Issuer
+metadata:
+  {{- include "lockstep.metadata" (list . "") | nindent 2 }}
+spec:
+  ca: {secretName: {{ $name }}-authority}
+{{- end }}
+
+{{- range $suffix, $subject := include "lockstep.certificates" . | fromYaml }}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  {{- include "lockstep.metadata" (list $ (printf "-%s" $suffix)) | nindent 2 }}
+spec:
+  {{- toYaml $subject | nindent 2 }}
+  secretName: {{ $name }}-{{ $suffix }}
+  duration: {{ mul $.Values.tls.days 24 }}h0m0s
+  usages: [digital signature, client auth{{ if $subject.dnsNames }}, server auth{{ end }}]
+  privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
+  issuerRef: {{ $.Values.tls.issuerRef | default (dict "kind" "Issuer" "name" $name) | toJson }}
+{{- end }}
+{{- end }}
