@@ -21,6 +21,7 @@ func TestOnlyAttemptsToAcquireCountAsRefused(t *testing.T) {
 			{"b", "SET other w;SET $ w NX", 2},
 			{"b", `EVAL "return redis.call('set', KEYS[1], 'w', 'nx')" 1 $`, 2},
 			{"b", `EVAL "if redis.call('exists', '$') == 1 then return redis.call('pttl', '$') end redis.call('set', '$', 'w')" 0`, 2},
+			{"b", `EVAL "for i = 1, 70 do redis.call('get', i) end return redis.call('setnx', '$', 'w')" 0`, 2},
 			{"b", "GET $;EXISTS $;PTTL $", 0},
 			{"b", "DELIFEQ $ w", 0},
 			{"a", "SET $ w", 0},

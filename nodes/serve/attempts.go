@@ -52,11 +52,17 @@ func contested(first engine.LockRequest, others []engine.LockRequest, holder *en
 	return first
 }
 
+// keyBits has a bit for each key of a valid request.
+type keyBits [engine.MaxKeysAtOnce / 8]byte
+
+func (b *keyBits) set(i int)      { b[i/8] |= 1 << (i % 8) }
+func (b *keyBits) has(i int) bool { return b[i/8]&(1<<(i%8)) != 0 }
+
 // attemptedKeys returns a bit for each key of a request that its caller tries to take.
-func attemptedKeys(m *lockstepv1.ChangeKeys) (bits uint64) {
+func attemptedKeys(m *lockstepv1.ChangeKeys) (bits keyBits) {
 	for i, k := range m.GetKeys() {
-		if k.GetAttempt() {
-			bits |= 1 << i // a valid request has at most 64 keys
+		if k.GetAttempt() && i < engine.MaxKeysAtOnce { // the request may be invalid
+			bits.set(i)
 		}
 	}
 	return bits
@@ -67,7 +73,7 @@ func (c *keyChange) countAttempts(answer *engine.Keys) {
 	for i := range answer.Keys {
 		state, change := &answer.Keys[i], &c.keys.Keys[i]
 		got := answer.Changed && change.Action != 0
-		if c.attempted&(1<<i) == 0 || got || state.Token == 0 && !state.Blocked {
+		if !c.attempted.has(i) || got || state.Token == 0 && !state.Blocked {
 			continue
 		}
 		if c.conn.lookUp(c.server).of.May(rights.Acquire, change.Path) { // a mere reader must not raise alerts

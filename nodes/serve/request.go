@@ -51,7 +51,7 @@ type request struct {
 	// polls is ChangeKeys.Polls. It is not written to the log.
 	polls bool
 	// attempted has a bit for each KeyChange.Attempt. These are not written to the log either.
-	attempted uint64
+	attempted keyBits
 	// span is nil unless the request is a command that is traced.
 	span *spans.Request
 }
