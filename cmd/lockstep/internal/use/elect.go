@@ -68,6 +68,7 @@ CMD must stay in the foreground: run "postgres", and not "pg_ctl start".`,
 	cmd.SetFlagErrorFunc(unknownFlag)
 	flags := cmd.Flags()
 	flags.StringVar(&as, "as", cli.ProcessName(), "name or address of this machine that others see while it is the leader")
+	flags.Lookup("as").DefValue = "HOST[PID]" // the man page must not name the machine that built it
 	flags.DurationVar(&f.ttl, "ttl", defaultTTL, "session TTL: the leader is replaced after this long without a heartbeat")
 	flags.DurationVar(&f.yield, "yield", defaultYield, "how long CMD may take to stop after the leadership is revoked")
 	flags.DurationVar(&f.delay, "delay", 0, "after a leader was lost, wait this long before the next one, so that its last writes can settle")

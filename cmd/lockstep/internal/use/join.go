@@ -76,6 +76,7 @@ exits with 0 by itself stays listed meanwhile, for at most --ttl. Any other end 
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&as, "as", cli.ProcessName(), "address or other text that others see with the name")
+	flags.Lookup("as").DefValue = "HOST[PID]" // the man page must not name the machine that built it
 	flags.DurationVar(&f.wait, "wait", 0, "give up after this long (default: --ttl plus 10s for the name, and no limit for a frozen group)")
 	flags.DurationVar(&f.ttl, "ttl", defaultTTL, "session TTL: the member is removed after this long without a heartbeat")
 	flags.DurationVar(&f.yield, "yield", defaultYield, "how long CMD may take to stop after the member's lock is revoked")
