@@ -504,7 +504,7 @@ deb: release $(NOTICES) ## build the Debian package in bin/deb; needs the packag
 	@cp -r packaging/debian $(DEB)/debian && mv $(DEB)/debian/node.yaml $(DEB)
 	@cp packaging/systemd/lockstepd.service $(DEB)/debian/lockstep.lockstepd.service
 	@cp packaging/systemd/lockstep.sysusers $(DEB)/debian/
-	@mkdir $(DEB)/prometheus && cp packaging/prometheus/{alerts,prometheus}.yaml $(DEB)/prometheus && cp -r packaging/grafana $(DEB)
+	@mkdir $(DEB)/prometheus && cp packaging/prometheus/{alerts,prometheus}.yaml $(DEB)/prometheus && cp -r packaging/{grafana,haproxy} $(DEB)
 	@cp docs/*.md $(NOTICES) $(DEB)/docs && cp CHANGELOG.md $(DEB)
 	@cp $(PROGRAMS)/{lockstepd,lockstep} $(DEB)/usr/bin
 	@printf 'lockstep (%s-1) unstable; urgency=medium\n\n  * Built from %s. changelog.gz has the changes.\n\n -- %s  %s\n' '$(DEB_VERSION)' '$(VERSION)' \
