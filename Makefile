@@ -203,8 +203,8 @@ $(OTEL_PYTHON):
 e2e: export LOCKSTEP_E2E_OTEL_PYTHON := $(abspath $(OTEL_PYTHON))
 
 .PHONY: e2e
-e2e: service $(OTEL_PYTHON) ## real processes, real disks, QUIC: kills, stops, cuts (RUN=regexp chooses)
-	@$(E2E) $(CHOSEN) ./e2e/... | $(REPORT)
+e2e: service $(OTEL_PYTHON) $(HELM) ## real processes, real disks, QUIC: kills, stops, cuts (RUN=regexp chooses)
+	@PATH="$$PATH:$(abspath $(dir $(HELM)))" $(E2E) $(CHOSEN) ./e2e/... | $(REPORT)
 
 .PHONY: e2e-ci
 e2e-ci: STRICT := 1
