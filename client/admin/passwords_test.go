@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -73,7 +74,7 @@ func TestImportingAPasswordCanBeRepeated(t *testing.T) {
 		text, id := password.New()
 		first, err := admin.New(ops).ImportPassword(ctx, text, "ci", "builds", admin.PasswordLimits{})
 		require.NoError(t, err)
-		time.Sleep(2 * time.Second)
+		clockwork.NewRealClock().Sleep(2 * time.Second)
 		first.Expires = time.Unix(1<<32, 0).UTC()
 		again, err := admin.New(ops).ImportPassword(ctx, text, "ci", "", first.PasswordLimits)
 		require.NoError(t, err)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 )
 
@@ -24,10 +25,11 @@ func TestU17_DeposedLeaderSendsNothingOfItsOldTerm(t *testing.T) {
 		require.ErrorContains(t, sender.AppendEntries(to, "", late, new(raft.AppendEntriesResponse)), "no longer leads")
 		err = sender.InstallSnapshot(to, "", &raft.InstallSnapshotRequest{Term: term}, new(raft.InstallSnapshotResponse), strings.NewReader(""))
 		require.ErrorContains(t, err, "no longer leads")
-		began := time.Now()
+		clock := clockwork.NewRealClock()
+		began := clock.Now()
 		_, err = pipeline.AppendEntries(late, new(raft.AppendEntriesResponse))
 		require.NoError(t, err)
-		require.Positive(t, time.Since(began), "a transfer would repeat the request in a busy loop")
+		require.Positive(t, clock.Since(began), "a transfer would repeat the request in a busy loop")
 		pass(time.Second)
 		require.Empty(t, pipeline.Consumer(), "a request that was sent would have its response")
 	})
