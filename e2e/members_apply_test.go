@@ -39,6 +39,7 @@ func TestMembersApply(t *testing.T) {
 	refuses(64, "repeats a name", apply(n1, n1)...)
 	refuses(75, "none of the current voters", apply(n4)...)
 	refuses(75, "set-address", append(apply(n1, n4), "n2=127.0.0.1:1")...)
+	refuses(75, "--yes", apply(n1)...)
 	require.Len(t, members(t, c), 3)
 
 	// Only a member that runs on an empty disk loses its old one.
@@ -46,12 +47,16 @@ func TestMembersApply(t *testing.T) {
 	n3.Kill(t)
 	require.Contains(t, c.Must(t, apply(n1, n2, n3)...), "n3 does not answer")
 	require.Equal(t, disk, members(t, c)[n3.Name].Disk)
+	refuses(75, "no voter was removed", append(apply(n1, n3), "--yes")...)
 	require.False(t, mayStop(n1, "1s"))
 	c.Wipe(t, n3)
 	n3.Start(t)
 	harness.Eventually(t, "the empty node to answer", func() bool { return c.Status(n3) != nil })
 	require.Contains(t, c.Must(t, apply(n1, n2, n3)...), "n3 is running on an empty disk")
 	require.True(t, mayStop(n1, "30s"))
+
+	// The next list corrects this mistyped name.
+	c.Must(t, append(apply(n1, n2, n3), "n44="+n4.Address, "--no-wait")...)
 
 	// Nobody leaves before the new nodes vote. Then the leader leaves, too.
 	c.Must(t, "members", "transfer", n1.Name)
@@ -67,5 +72,7 @@ func TestMembersApply(t *testing.T) {
 	c.Must(t, apply(n1, n2, n3)...)
 	n4.Kill(t)
 	n5.Kill(t)
+	c.Must(t, append(apply(n1), "--yes")...)
+	require.Len(t, members(t, c), 1)
 	require.Equal(t, "precious", c.Must(t, "get", "/config"))
 }

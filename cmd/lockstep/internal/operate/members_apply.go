@@ -21,6 +21,9 @@ import (
 // probeTimeout is how long a member that the leader does not reach may take to say whether its disk is empty.
 const probeTimeout = 3 * time.Second
 
+// minTolerant is the smallest number of voters that tolerates a failure.
+const minTolerant = 3
+
 func applyMembersCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apply NODE=ADDRESS...",
@@ -33,13 +36,15 @@ func applyMembersCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
   3. It removes the voters that are not listed. Keep them running until then.
 
 Replicas that are not listed stay, and so do listed voters that are down. The command refuses a
-list that has none of the current voters, or another address for a member.
+list that has none of the current voters, or another address for a member. It removes no working
+voter while a listed one is down, and leaves fewer than three only with --yes.
 
 It is safe to repeat, so a deployment can run it each time. If you interrupt it, run it again.`,
 		Example: `  lockstep members apply n1=10.0.0.1:7411 n2=10.0.0.2:7411 n4=10.0.0.4:7411`,
 		Args:    cobra.ArbitraryArgs,
 	}
-	noWait := cmd.Flags().Bool("no-wait", false, "stop instead of waiting for a node; nothing is removed then")
+	noWait := cmd.Flags().Bool("no-wait", false, "stop instead of waiting for a node; no voter is removed then")
+	yes := cmd.Flags().Bool("yes", false, "confirm a list of fewer than three voters, which tolerate no failure")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		wanted, err := parseVoters(args)
 		if err != nil {
@@ -50,7 +55,7 @@ It is safe to repeat, so a deployment can run it each time. If you interrupt it,
 			return err
 		}
 		defer c.Close()
-		return changeError((&reconciler{admin: admin.New(c), out: out, wanted: wanted}).run(cmd.Context(), *noWait))
+		return changeError((&reconciler{admin: admin.New(c), out: out, wanted: wanted, allowFew: *yes}).run(cmd.Context(), *noWait))
 	}
 	return cmd
 }
@@ -82,6 +87,8 @@ type reconciler struct {
 	admin  *admin.Client
 	out    cli.Output
 	wanted []client.Member
+	// allowFew permits shrinking to fewer than minTolerant voters.
+	allowFew bool
 }
 
 func (r *reconciler) run(ctx context.Context, noWait bool) error {
@@ -91,7 +98,13 @@ func (r *reconciler) run(ctx context.Context, noWait bool) error {
 			return err
 		}
 		if why := r.conflict(members); why != "" {
-			return &client.Error{Op: "apply members", Err: client.ErrInvalid, Reason: client.ReasonMembership, Detail: why}
+			return refusedList(why)
+		}
+		if i := slices.IndexFunc(members, r.isLeftover); i >= 0 {
+			if err := r.remove(ctx, members[i].Node); err != nil {
+				return err
+			}
+			continue
 		}
 		joining, err := r.admit(ctx, members)
 		if err != nil {
@@ -118,6 +131,15 @@ func (r *reconciler) isWanted(node string) bool {
 	return slices.ContainsFunc(r.wanted, func(w client.Member) bool { return w.Node == node })
 }
 
+// isLeftover reports whether a member is still joining from an earlier list. It may occupy the address of a wanted node.
+func (r *reconciler) isLeftover(m admin.MemberInfo) bool {
+	return m.Joining && !m.Voter && !r.isWanted(m.Node)
+}
+
+func refusedList(why string) error {
+	return &client.Error{Op: "apply members", Err: client.ErrInvalid, Reason: client.ReasonMembership, Detail: why}
+}
+
 // conflict returns why the list is probably a mistake, or "".
 func (r *reconciler) conflict(members []admin.MemberInfo) string {
 	for _, w := range r.wanted {
@@ -127,6 +149,10 @@ func (r *reconciler) conflict(members []admin.MemberInfo) string {
 	}
 	if !slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Voter && r.isWanted(m.Node) }) {
 		return "the list has none of the current voters; list those that stay, too, or use `lockstep members add`"
+	}
+	removes := slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Voter && !r.isWanted(m.Node) })
+	if removes && len(r.wanted) < minTolerant && !r.allowFew {
+		return "fewer than three voters tolerate no failure; list all that stay, or confirm it with --yes"
 	}
 	return ""
 }
@@ -166,6 +192,12 @@ func (r *reconciler) lostDisk(ctx context.Context, m admin.MemberInfo) bool {
 
 // finish removes the voters that are not wanted, and prints the result.
 func (r *reconciler) finish(ctx context.Context, members []admin.MemberInfo) error {
+	down := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return !m.Connected && r.isWanted(m.Node) })
+	leaving := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return m.Connected && m.Voter && !r.isWanted(m.Node) })
+	if down >= 0 && leaving >= 0 {
+		return refusedList(fmt.Sprintf("%s does not answer the leader, so no voter was removed; repair it, or list %s instead",
+			members[down].Node, members[leaving].Node))
+	}
 	slices.SortStableFunc(members, func(a, b admin.MemberInfo) int { return cmp.Compare(removalRank(a), removalRank(b)) })
 	var voters []admin.MemberInfo
 	for _, m := range members {
@@ -176,10 +208,9 @@ func (r *reconciler) finish(ctx context.Context, members []admin.MemberInfo) err
 				r.out.Notef("%s does not answer the leader; to see why: lockstep status", m.Node)
 			}
 		case !m.Replica():
-			if _, err := r.admin.RemoveMember(ctx, m.Node); err != nil {
+			if err := r.remove(ctx, m.Node); err != nil {
 				return err
 			}
-			r.out.Notef("removed %s; stop it if it is still running", m.Node)
 		}
 	}
 	var names []string
@@ -190,6 +221,14 @@ func (r *reconciler) finish(ctx context.Context, members []admin.MemberInfo) err
 		return err
 	}
 	return adviseOnVoters(r.out, voters)
+}
+
+func (r *reconciler) remove(ctx context.Context, node string) error {
+	if _, err := r.admin.RemoveMember(ctx, node); err != nil {
+		return err
+	}
+	r.out.Notef("removed %s; stop it if it is still running", node)
+	return nil
 }
 
 // removalRank orders members by how much the cluster needs them. It refuses to remove a working voter while another one joins.

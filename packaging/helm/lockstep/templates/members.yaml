@@ -11,6 +11,7 @@ spec:
         - members
         - apply
         - --timeout=2m
+        - --yes
         {{- range $id, $address := include "lockstep.members" . | fromYaml }}
         - {{ $id }}={{ $address }}
         {{- end }}
