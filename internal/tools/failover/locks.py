@@ -7,7 +7,7 @@ import redis
 
 
 def discover(ca, password, *addresses):
-    options = dict(password=password, ssl=True, ssl_ca_certs=ca, socket_timeout=3)
+    options = dict(password=password, ssl=True, ssl_ca_certs=ca, ssl_check_hostname=True, socket_timeout=3)
     nodes = [address.split(":") for address in addresses]
     random.shuffle(nodes)
     return redis.Sentinel(nodes, sentinel_kwargs=options, **options).master_for("mymaster")
