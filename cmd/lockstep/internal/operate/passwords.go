@@ -150,7 +150,8 @@ func adviseOnPassword(out cli.Output, p admin.Password, list admin.ACL) {
 	who := quote.Arg(p.Principal)
 	switch of := access.List(list).Of(p.Principal); {
 	case access.RevokesPassword(list, p):
-		out.Notef("a revocation of %s has a date in the future, so this password is already revoked. To see it: lockstep acl", who)
+		out.Notef("this password does not work, because it was first issued before the date of a revocation of %s. "+
+			"Issue a new one after that date. To see it: lockstep acl", who)
 	case len(list.Rules) == 0:
 		out.Notef("the cluster has no rules, so this password gives access to every lock, and may have operator rights. " +
 			"See lockstep acl allow --help")
