@@ -266,3 +266,18 @@ func TestACertificateAloneMakesNoOperator(t *testing.T) {
 	}
 	assert.Contains(t, clientScript(t, c.Data, "lockstepd serve --check --config "+c.Layout().Config("n1")), "operators is empty")
 }
+
+func TestCheckWarnsOfNamesThatCannotWork(t *testing.T) {
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	check := func(flags string) string {
+		return clientScript(t, c.Data, "lockstepd serve --check --config "+c.Layout().Config("n1")+" "+flags)
+	}
+	const (
+		narrow = "--tls-clients 'dns:*.example.com,spiffe://example.com/*' "
+		redis  = "--redis-listen 127.0.0.1:6379 "
+	)
+	assert.NotContains(t, check(narrow+redis+"--operators 'ann.example.com,spiffe://example.com/bob,ops*'"), "Warning")
+	assert.Contains(t, check(narrow+"--operators ann"), "accepts no certificate of ann")
+	assert.Contains(t, check("--operators cn:ann"), "remove the prefix of cn:ann")
+	assert.Contains(t, check(redis+"--redis-advertise locks.example.com:6379"), "will dial locks.example.com")
+}

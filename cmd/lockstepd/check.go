@@ -8,10 +8,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -19,6 +22,7 @@ import (
 	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/internal/settings"
 	"lockstep/nodes/disk"
+	"lockstep/transport/certs"
 )
 
 // check prints the effective configuration, after trying everything that the node needs for it. Root may do more than
@@ -43,10 +47,32 @@ func check(stdout io.Writer, loaded *settings.Loaded) error {
 	if len(loaded.Operators) == 0 {
 		fmt.Fprintln(stdout, "Note: the option operators is empty. Unless the cluster has rights, nobody can set them or change members.")
 	}
-	if warning := loaded.Redis.Warning(); warning != "" {
+	for _, warning := range warnings(&loaded.Settings, credentials) {
 		fmt.Fprintf(stdout, "Warning: %s.\n", warning)
 	}
 	return err
+}
+
+// warnings returns the probable mistakes in valid settings. Passwords or a load balancer may make them harmless.
+func warnings(s *settings.Settings, own *certs.Credentials) []string {
+	var found []string
+	if warning := s.Redis.Warning(); warning != "" {
+		found = append(found, warning)
+	}
+	if s.Redis.Listen != "" && !s.Redis.Plain {
+		if host, _, _ := net.SplitHostPort(s.RedisAddress()); !own.HasHost(host) {
+			found = append(found, "Sentinel clients will dial "+host+", which the certificate lacks: add it, or set redis.advertise")
+		}
+	}
+	for _, principal := range slices.Concat(s.Operators, s.Admin.Principals) {
+		switch {
+		case strings.HasPrefix(principal, "cn:") || strings.HasPrefix(principal, "dns:"):
+			found = append(found, "operators and admin.principals take plain names: remove the prefix of "+principal)
+		case !strings.Contains(principal, "*") && !s.TLS.Admits(principal):
+			found = append(found, "tls.clients accepts no certificate of "+principal+", who is in operators or admin.principals")
+		}
+	}
+	return found
 }
 
 // checkAccess returns an error for each file, directory and port of the settings that this process may not use.

@@ -55,7 +55,7 @@ func loadCredentials(s *settings.Settings, files renewal.Files) (*certs.Credenti
 		return nil, coded(exits.Config,
 			"tls.certificate: %w; check the option node, issue one with `lockstepd certs node %s`, or see docs/certificates.md", err, s.Node)
 	case errors.Is(err, certs.ErrExpired):
-		return nil, coded(exits.Config, "tls.certificate: %w; to renew it: `lockstepd certs renew`", err)
+		return nil, coded(exits.Config, "tls.certificate: %w; to renew it: `lockstepd certs renew`, or ask the authority that issued it", err)
 	case err != nil:
 		return nil, coded(exits.Config, "certificates: %w", err)
 	}

@@ -60,6 +60,9 @@ func Load(bundle []byte, own Pair, wall func() time.Time) (*Credentials, error) 
 	anyName := DefaultNaming()
 	anyName.Clients = append(anyName.Clients, dnsName+"*") // a client does not know which names the nodes accept
 	c.Principal, c.Node, err = anyName.identify(c.certificate.Leaf, "" /* claimed */)
+	if errors.Is(err, ErrNoIdentity) {
+		return nil, fmt.Errorf("%w: none of its names, %s, can be a principal", ErrNoIdentity, quoted(namesOf(c.certificate.Leaf)))
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -90,6 +93,11 @@ func LoadNode(bundle []byte, own Pair, wall func() time.Time, naming Naming, nod
 		return nil, err
 	}
 	return c, nil
+}
+
+// HasHost reports whether common TLS clients accept the certificate when they dial this DNS name or IP address.
+func (c *Credentials) HasHost(host string) bool {
+	return c.certificate.Leaf.VerifyHostname(host) == nil
 }
 
 // load returns credentials without Principal and Node.

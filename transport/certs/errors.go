@@ -18,7 +18,7 @@ var (
 	// ErrNoCertificate is returned when the peer showed no certificate.
 	ErrNoCertificate = errors.New("certificate missing: the peer did not present one")
 	// ErrKey is returned for a private key that does not belong to the certificate.
-	ErrKey = errors.New("key and certificate do not match: use both files that one `lockstepd certs` command wrote")
+	ErrKey = errors.New("key and certificate do not match: use the key for which the certificate was issued")
 	// ErrPEM is returned for input that is not valid PEM of the expected kind.
 	ErrPEM = errors.New("bad PEM")
 	// ErrName is returned when a certificate is requested for an invalid name.

@@ -79,6 +79,16 @@ func isNodeID(id string) bool {
 	return checkName("node id", id) == nil && !strings.ContainsAny(id, "*./")
 }
 
+// Admits reports whether some certificate would give its holder this principal.
+func (n Naming) Admits(principal string) bool {
+	names := []string{commonName + principal, dnsName + principal}
+	if strings.HasPrefix(principal, spiffeID) {
+		names = []string{principal}
+	}
+	_, err := n.principalIn(names)
+	return err == nil
+}
+
 // principalIn returns the principal among the names of a certificate.
 func (n Naming) principalIn(names []string) (string, error) {
 	for _, pattern := range n.Clients {

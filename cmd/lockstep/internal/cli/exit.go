@@ -81,7 +81,7 @@ var specificExits = []exitRule{
 		"to see which are used, and why: lockstep config"},
 	{certs.ErrExpired, ExitNotPermitted, "renew the certificate that the message names: lockstepd certs renew --help"},
 	{certs.ErrKind, ExitNotPermitted, "use a client's certificate: lockstepd certs client --help; " +
-		"for other authorities: docs/certificates.md"},
+		"with another authority, also check LOCKSTEP_SERVER_NAME: docs/certificates.md"},
 	{certs.ErrNoIdentity, ExitNotPermitted, "use a certificate with a name that the nodes accept: see docs/certificates.md"},
 	{once.ErrUnfinished, ExitRecord, "check what that run left behind; to run the tick again: --once ID --retry"},
 	{once.ErrFailed, ExitRecord, "to run the tick again: --once ID --retry"},
