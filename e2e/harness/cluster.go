@@ -5,6 +5,7 @@ package harness
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -13,7 +14,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -108,7 +110,12 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 			if o.OwnHosts {
 				n.Listen = OwnHost(t, c.Relay, n.Name, i).String()
 			}
-			require.NoError(t, c.Relay.Serve(n.Name, m.Address, n.Listen))
+			// A process that another test is starting holds a copy of the socket that has probed this port, until it calls exec.
+			Eventually(t, "the port "+m.Address, func() bool {
+				err = c.Relay.Serve(n.Name, m.Address, n.Listen)
+				return !errors.Is(err, syscall.EADDRINUSE)
+			})
+			require.NoError(t, err)
 			n.args = append(n.args, "--listen", n.Listen, "--advertise", m.Address)
 		}
 		if o.Redis {
@@ -176,22 +183,23 @@ func (c *Cluster) Wipe(t testing.TB, n *Node) {
 	require.NoError(t, os.RemoveAll(c.Layout().Data(n.Name)))
 }
 
-// Ports returns a random range in which to look for free ports. It is below the system's ephemeral
-// ports, which clients could occupy while a node is down. Concurrent tests on this machine look in
-// other ranges.
-func Ports() launch.Ports {
-	return launch.Ports{Listen: 10_000 + rand.IntN(20_000), Admin: 10_000 + rand.IntN(20_000)}
-}
+// portRanges counts the results of Ports.
+var portRanges atomic.Int64
 
-// handedOut has the results of FreeAddress. Their servers may not have started yet, or may be down.
-var handedOut sync.Map
+// Ports returns a new range in which to look for free ports: the servers of an earlier one may not have started yet, or may be down.
+// It is below the system's ephemeral ports, which clients could occupy. Each process begins at another range.
+func Ports() launch.Ports {
+	const first, size, ranges, spread = 10_000, 20, 1_000, 383
+	begin := first + size*((spread*os.Getpid()+int(portRanges.Add(1)))%ranges)
+	return launch.Ports{Listen: begin, Admin: begin + size/2}
+}
 
 // FreeAddress returns a new loopback address whose port is currently free for UDP and TCP.
 func FreeAddress(t testing.TB) string {
 	t.Helper()
 	for range 100 {
 		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(Ports().Listen))
-		if _, used := handedOut.LoadOrStore(address, true); !used && launch.Free(address) {
+		if launch.Free(address) {
 			return address
 		}
 	}
