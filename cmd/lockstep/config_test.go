@@ -94,7 +94,7 @@ func TestConfigThatCannotBeUsed(t *testing.T) {
 		{"typo", "clusters:\n  a:\n    endpoint: [b:1]\n", time.Hour, cli.ExitUsage, `did you mean "endpoints"?`},
 		{
 			"missing certificates", "clusters:\n  a: {endpoints: ['b:1'], ca: x, cert: x, key: x}\n",
-			time.Hour, cli.ExitUsage, "cannot read the authority that ",
+			time.Hour, cli.ExitUsage, "cannot read the authority (from ",
 		},
 		{
 			"expired", "clusters:\n  a: {endpoints: ['b:1'], ca: certs/ca.pem, cert: certs/client.pem, key: certs/client-key.pem}\n",

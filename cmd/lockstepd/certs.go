@@ -34,8 +34,8 @@ Clusters that divide their paths (docs/scaling.md) share one authority. Do not r
 a further one: issue its certificates from the first one's directory, with node IDs of their own.`,
 		Example: `  lockstepd certs init --dir pki --cluster orders
   lockstepd certs node n1 --authority pki --dir n1 --host 10.0.0.1
-  lockstepd certs client operator --authority pki --dir client
-  lockstepd certs renew n1 client --authority pki`,
+  lockstepd certs client operator --authority pki --dir operator
+  lockstepd certs renew n1 operator --authority pki`,
 		Args: suggest.NoSubcommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -120,7 +120,7 @@ func certsClient(stdout io.Writer) *cobra.Command {
 		Long: `Issues the certificate of a client. With --endpoints, it also writes the configuration file
 client.yaml. Then the output directory has everything that a client's machine needs: copy it to
 /etc/lockstep there.`,
-		Example: "  lockstepd certs client operator --authority pki --dir client --endpoints 10.0.0.1:7411,10.0.0.2:7411",
+		Example: "  lockstepd certs client operator --authority pki --dir operator --endpoints 10.0.0.1:7411,10.0.0.2:7411",
 		Args:    rangeArgs(1, 1, "PRINCIPAL"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			for _, address := range endpoints {

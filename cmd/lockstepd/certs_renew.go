@@ -26,7 +26,7 @@ func certsRenew(stdout io.Writer) *cobra.Command {
 ca.pem with the authority's copy. It does not need the old keys. It is safe to repeat the command.
 
 Copy the files to their machines afterwards. Nodes and clients notice them without a restart.`,
-		Example: `  lockstepd certs renew n1 n2 n3 client --authority pki
+		Example: `  lockstepd certs renew n1 n2 n3 operator --authority pki
   lockstepd certs renew n1 n2 n3 --authority pki --host locks.example.com`,
 		Args: rangeArgs(1, math.MaxInt, "DIR"),
 		RunE: func(_ *cobra.Command, args []string) error {

@@ -178,6 +178,19 @@ func mayWrite(path string, directory bool) error {
 	return nil
 }
 
+// checkOwner keeps root out of the data directory of another user, whose node could not open the files that root leaves there.
+func checkOwner(data string) error {
+	info, err := os.Stat(data)
+	if err != nil || os.Geteuid() != 0 {
+		return nil //nolint:nilerr // opening the directory creates it, or says why not
+	}
+	if owner, ok := info.Sys().(*syscall.Stat_t); ok && owner.Uid != 0 {
+		return coded(exits.Config, "data: %s belongs to the user %s, who could not use the files that root would write: "+
+			"run the node as that user, for example with `systemctl start lockstepd`", data, userName(int(owner.Uid)))
+	}
+	return nil
+}
+
 // becomeOwner switches from root to the data's owner, who runs the node. Data that does not exist yet will belong to the
 // owner of the folder in which it is created.
 func becomeOwner(data string) error {

@@ -36,7 +36,7 @@ func credentials(s *settings.Settings) (*certs.Credentials, error) {
 func readCredentials(s *settings.Settings) (files renewal.Files, err error) {
 	files, err = s.TLS.Read()
 	if err != nil {
-		return files, coded(exits.Config, "%w", withRemedy(err, "to issue a certificate: `lockstepd certs node "+s.Node+"`"))
+		return files, coded(exits.Config, "%w", withRemedy(err, "copy the files that `lockstepd certs node "+s.Node+"` writes to that place"))
 	}
 	return files, nil
 }

@@ -209,6 +209,9 @@ func nodeConfig(s *settings.Settings) nodes.Config {
 }
 
 func openDirectory(s *settings.Settings, logger *slog.Logger) (*disk.Directory, error) {
+	if err := checkOwner(s.Data); err != nil {
+		return nil, err
+	}
 	cfg := disk.DefaultConfig()
 	cfg.Directory = s.Data
 	cfg.Identity = disk.Identity{Cluster: s.Cluster, Node: s.Node} // accepts any epoch
@@ -232,6 +235,8 @@ func directoryError(s *settings.Settings, err error) error {
 			s.Data, have.Node, have.Cluster, s.Node, s.Cluster, s.Data, have.Node)
 	case errors.Is(err, disk.ErrLocked):
 		return fmt.Errorf("data directory %s: %w: this node is already running, or a command is reading its data", s.Data, disk.ErrLocked)
+	case errors.Is(err, fs.ErrPermission):
+		return coded(exits.Config, "data directory %s: %w; to change its owner: chown -R %s %s", s.Data, err, userName(os.Geteuid()), s.Data)
 	default:
 		return fmt.Errorf("data directory %s: %w", s.Data, err)
 	}

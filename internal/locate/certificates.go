@@ -53,7 +53,7 @@ func (f *Found) Read() (p PEM, err error) {
 		}
 		*file.data, err = configfile.Read(file.name.Value)
 		if err != nil {
-			return PEM{}, fmt.Errorf("cannot read the %s that %s names: %w", file.is, file.name.From, err)
+			return PEM{}, fmt.Errorf("cannot read the %s (from %s): %w", file.is, file.name.From, err)
 		}
 	}
 	return p, nil

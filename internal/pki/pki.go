@@ -139,8 +139,8 @@ func saveBundle(dir string, a *certs.Authority) error {
 func create(path string, data []byte, mode os.FileMode) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("%w: %s: to renew a certificate, run `lockstepd certs renew %s`; otherwise choose another directory",
-			ErrExists, path, filepath.Dir(path))
+		return fmt.Errorf("%w: %s: keep using it, or choose another directory; `lockstepd certs renew` renews nodes and clients",
+			ErrExists, path)
 	}
 	if err != nil {
 		return err

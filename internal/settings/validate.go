@@ -181,7 +181,8 @@ func (c *checker) members() {
 	}
 	if own, listed := l.Members[l.Node]; len(l.Members) > 0 && l.Node != "" {
 		c.check("members", listed, "this node, %s, is missing from the list", l.Node)
-		c.check("members", !listed || own == l.AdvertiseAddress(), "list %s for this node, but its address is %s", own, l.AdvertiseAddress())
+		c.check("members", !listed || own == l.AdvertiseAddress(),
+			"list %s for this node, but its address is %s: correct node, advertise or this list", own, l.AdvertiseAddress())
 	}
 }
 
