@@ -500,12 +500,13 @@ deb: export TZ := UTC
 deb: export DPKG_DEB_COMPRESSOR_TYPE = $(or $(COMPRESSOR),gzip)
 deb: export DPKG_DEB_COMPRESSOR_LEVEL := 6
 deb: release $(NOTICES) ## build the Debian package in bin/deb; needs the package debhelper
-	@rm -rf $(BIN)/deb && mkdir -p $(DEB)/usr/bin $(DEB)/docs
+	@rm -rf $(BIN)/deb && mkdir -p $(DEB)/usr/bin $(DEB)/docs/docs
 	@cp -r packaging/debian $(DEB)/debian && mv $(DEB)/debian/node.yaml $(DEB)
 	@cp packaging/systemd/lockstepd.service $(DEB)/debian/lockstep.lockstepd.service
 	@cp packaging/systemd/lockstep.sysusers $(DEB)/debian/
 	@mkdir $(DEB)/prometheus && cp packaging/prometheus/{alerts,prometheus}.yaml $(DEB)/prometheus && cp -r packaging/{grafana,haproxy} $(DEB)
-	@cp docs/*.md $(NOTICES) $(DEB)/docs && cp CHANGELOG.md $(DEB)
+	@cp README.md SECURITY.md $(NOTICES) $(DEB)/docs && cp docs/*.{md,png,svg} $(DEB)/docs/docs && cp CHANGELOG.md $(DEB)
+	@cp --parents client/{python,typescript}/README.md client/fence/*.sql $(DEB)/docs
 	@cp $(PROGRAMS)/{lockstepd,lockstep} $(DEB)/usr/bin
 	@printf 'lockstep (%s-1) unstable; urgency=medium\n\n  * Built from %s. changelog.gz has the changes.\n\n -- %s  %s\n' '$(DEB_VERSION)' '$(VERSION)' \
 	  "$$(sed -n 's/^Maintainer: //p' packaging/debian/control)" "$$(date -uR -d @$$SOURCE_DATE_EPOCH)" > $(DEB)/debian/changelog

@@ -36,6 +36,9 @@ archives:
       - {src: "{{ .Env.NOTICES }}", strip_parent: true, info: *text}
       - {src: "{README,CHANGELOG,SECURITY}.md", info: *text}
       - {src: "docs/*.{md,png,svg}", info: *text}
+      - {src: "client/python/README.md", info: *text}
+      - {src: "client/typescript/README.md", info: *text}
+      - {src: "client/fence/*.sql", info: *text}
       - {src: "packaging/{grafana,haproxy,systemd}/*", info: *text}
       - {src: "packaging/prometheus/{alerts,prometheus}.yaml", info: *text}
       - {src: packaging/debian/node.yaml, strip_parent: true, info: *text}
