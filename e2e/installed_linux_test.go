@@ -49,6 +49,9 @@ exec env -i container=lockstep PATH=/usr/sbin:/usr/bin:/sbin:/bin \
   setpriv --bounding-set=-sys_module,-sys_time,-sys_boot,-syslog /lib/systemd/systemd --unit=basic.target --show-status=no
 `
 
+// editComment marks the step of docs/install.md at which the reader edits the configuration.
+const editComment = "# edit node, advertise and members now"
+
 // machine is a machine with systemd.
 type machine struct{ enter []string }
 
@@ -146,7 +149,7 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 
 	// Other nodes use the same port here, at other addresses.
 	installed := m.run(t, strings.Replace(block(t, page, "### With the Debian package", "sh"),
-		"# adapt it", "; sed -i 's/^listen: 0.0.0.0/listen: 10.0.0.1/' /etc/lockstep/node.yaml", 1))
+		editComment, "; sed -i 's/^listen: 0.0.0.0/listen: 10.0.0.1/' /etc/lockstep/node.yaml", 1))
 	assert.Contains(t, installed, "The configuration is valid for the user lockstep.")
 	assert.Contains(t, installed, "Running, but cannot serve clients: ")
 	for _, other := range []string{"2", "3"} {
@@ -156,7 +159,7 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 			`systemd-run --quiet lockstepd serve --config $PWD/n`+other+`/node.yaml --admin-listen ''`)
 	}
 	m.run(t, "cp /etc/lockstep/node.yaml plain.yaml")
-	client := "export LOCKSTEP_CONFIG=$PWD/client/client.yaml; "
+	client := "export LOCKSTEP_CONFIG=$PWD/operator/client.yaml; "
 	m.run(t, client+"lockstep status --wait 1m")
 
 	t.Run("backups, token and audit folder", func(t *testing.T) {
@@ -192,11 +195,22 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 
 	t.Run("clients on the machine of a node", func(t *testing.T) {
 		m.run(t, `ssh() { shift; "$@"; }; scp() { cp "${@/#root@backup1:/}"; }`+"\n"+block(t, page, "## Client machines", "sh"))
-		m.run(t, "groupadd --force jobs; useradd --groups jobs nightly\n"+block(t, page, "### Jobs of other users", "sh"))
+		m.run(t, "useradd nightly\n"+block(t, page, "### Jobs of other users", "sh"))
 		m.run(t, "systemctl restart lockstepd; lockstep status --wait 1m")
 		m.run(t, "cd /; HOME=/nonexistent setpriv --reuid nightly --regid nightly --init-groups lockstep lock /nightly -- true")
+		out, err := m.try("lockstep backup save stolen")
+		require.EqualError(t, err, "exit status 77", out)
 		m.run(t, "for key in node-key.pem admin-token; "+
 			"do setpriv --reuid nightly --regid nightly --init-groups test ! -r /etc/lockstep/$key; done")
+	})
+
+	t.Run("a start by root", func(t *testing.T) {
+		out, err := m.try("systemctl stop lockstepd; timeout 10 lockstepd serve --config /etc/lockstep/node.yaml")
+		require.EqualError(t, err, "exit status 78", out)
+		assert.Contains(t, out, "belongs to the user lockstep")
+		status := m.run(t, "chown root: /var/lib/lockstep/lock; systemctl start lockstepd || systemctl show --property ExecMainStatus lockstepd")
+		assert.Contains(t, status, "ExecMainStatus=78", "systemd must not restart it for ever")
+		m.run(t, "chown -R lockstep /var/lib/lockstep; systemctl start lockstepd")
 	})
 
 	// Root could use all of this. The service cannot, and the check says so.

@@ -99,7 +99,7 @@ func installReleasedServices(t *testing.T, folder string) {
 	page := forThisProcessor(operatorPages(t))
 	m := startMachine(t, folder)
 	install := func(heading string) {
-		out := m.run(t, strings.Replace(block(t, page, heading, "sh"), "# adapt it", "; sed -i '/^  n[23]:/d' /etc/lockstep/node.yaml", 1))
+		out := m.run(t, strings.Replace(block(t, page, heading, "sh"), editComment, "; sed -i '/^  n[23]:/d' /etc/lockstep/node.yaml", 1))
 		assert.Contains(t, out, "The configuration is valid for the user lockstep.")
 	}
 	pid := func() string {
@@ -107,7 +107,7 @@ func installReleasedServices(t *testing.T, folder string) {
 	}
 	const (
 		deb   = " lockstep_*_" + runtime.GOARCH + ".deb"
-		ready = "export LOCKSTEP_CONFIG=$PWD/client/client.yaml LOCKSTEP_ENDPOINTS=10.0.0.1:7411; lockstep status --wait 1m; "
+		ready = "export LOCKSTEP_CONFIG=$PWD/operator/client.yaml LOCKSTEP_ENDPOINTS=10.0.0.1:7411; lockstep status --wait 1m; "
 	)
 	m.run(t, "dpkg-deb --extract"+deb+" /tmp/admin; PATH=$PATH:/tmp/admin/usr/bin\n"+block(t, page, "## A production cluster", "sh"))
 	// The node has a disk of its own.

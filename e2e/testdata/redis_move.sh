@@ -33,8 +33,7 @@ for i in 1 2 3; do
     install-1.yaml >n$i/node.yaml
   start $i
 done
-export LOCKSTEP_CONFIG=$PWD/client/client.yaml
-lockstep status --wait 1m
+. ./install-2.sh
 lockstep acl allow operator / admin
 echo done: installed
 
