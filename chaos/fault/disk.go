@@ -92,7 +92,7 @@ func rot(in *Injection, v values) error {
 	if err != nil {
 		return err
 	}
-	if !in.ongoing.spareable(one, true /* losing */) {
+	if !in.ongoing.ownDisk(one) || !in.ongoing.spareable(one, true /* losing */) {
 		return errNoVictim
 	}
 	in.ongoing.forfeit(one)

@@ -331,6 +331,19 @@ func TestCopyOfADiskEndsBeforeItsNodeIsStruck(t *testing.T) {
 	assert.Contains(t, target.log, "12s expel x1")
 }
 
+// The end of the restore would give the node a new disk, although it counts as lost.
+func TestRotSparesANodeWithAnotherDisk(t *testing.T) {
+	target, _ := played(t, `
+		plan 2
+		set duration=10s
+		set voters=5
+		fault 1 at=1s for=4s restore who=n1 forgotten=yes
+		fault 2 at=2s for=1s rot who=n2
+	`, nil, nil)
+	assert.Contains(t, target.log, "5s exchange n2 own")
+	assert.NotContains(t, target.log, "2s rot n2")
+}
+
 // TestProp_DrawnFaultsPairUp plays drawn plans. It checks that every call makes sense, that every
 // fault that began has healed or is still there at the end, and that the core is sound.
 func TestProp_DrawnFaultsPairUp(t *testing.T) {
