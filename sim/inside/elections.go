@@ -57,6 +57,7 @@ func (i *Checker) grantsVote(n *raftNode, candidate string, request raftMessage)
 	i.require(voteNeedsTheLog, !request.last.before(end), "%s has %v, and votes for %s, which has only %v",
 		n.name, end, candidate, request.last)
 	i.checkAbstention(n, request.term)
+	i.checkCandidate(n, candidate, request.last)
 }
 
 // asksForVote checks a candidate. Without a mandate, it would depose a leader that works.

@@ -13,15 +13,17 @@ import (
 
 // The rules by which nodes accept each other.
 var (
-	identityIsDurable      = newRule("IdentityIsDurable")
-	clustersShareNoDisk    = newRule("ClustersShareNoDisk")
-	introductionComesFirst = newRule("IntroductionComesFirst")
-	removedNodesStayOut    = newRule("RemovedNodesStayOut")
-	refusedDisksAreMute    = newRule("RefusedDisksAreMute")
-	oldCopiesStayOut       = newRule("OldCopiesStayOut")
-	memoriesLast           = newRule("MemoriesLast")
-	returningNodesWait     = newRule("ReturningNodesWait")
-	returningNodesAbstain  = newRule("ReturningNodesAbstain")
+	identityIsDurable        = newRule("IdentityIsDurable")
+	clustersShareNoDisk      = newRule("ClustersShareNoDisk")
+	introductionComesFirst   = newRule("IntroductionComesFirst")
+	removedNodesStayOut      = newRule("RemovedNodesStayOut")
+	refusedDisksAreMute      = newRule("RefusedDisksAreMute")
+	oldCopiesStayOut         = newRule("OldCopiesStayOut")
+	memoriesLast             = newRule("MemoriesLast")
+	returningNodesWait       = newRule("ReturningNodesWait")
+	returningNodesAbstain    = newRule("ReturningNodesAbstain")
+	returningNodesKeepTheLog = newRule("ReturningNodesKeepTheLog")
+	strangersNeedAWitness    = newRule("StrangersNeedAWitness")
 )
 
 // waitForAllVoters is how long a new process waits for all voters: two seconds on the fastest clock of any scene.
@@ -57,13 +59,16 @@ type acquaintances struct {
 	// returning means that the process, which began at opened, found data on its disk.
 	returning bool
 	opened    time.Duration
-	// takesPart is set when the process first uses a connection. heardTerms and heardMembers do not change afterwards.
+	// takesPart is set when the process first uses a connection. heardTerms, heardEnds and heardMembers do not change afterwards.
 	takesPart bool
-	// met has the introduction on each connection. heardTerms has the lowest term in those of each node, and heardMembers
-	// their configurations.
+	// met has the introduction on each connection. heardTerms has the lowest term in those of each node, heardEnds the oldest end of
+	// its log, and heardMembers their configurations.
 	met          map[uint64]*meeting
 	heardTerms   map[string]uint64
+	heardEnds    map[string]place
 	heardMembers []*memberList
+	// witnessed has the nodes that another one has named as members.
+	witnessed map[string]bool
 	// refusals has the times at which each node has refused this one, since either has last accepted the other.
 	refusals map[string][]time.Duration
 
@@ -78,6 +83,8 @@ type meeting struct {
 	intro  *lockstepv1.Introduction
 	memory diskRecord
 	agreed uint64
+	// known means that this node's log named the other one.
+	known  bool
 	judged bool
 }
 
@@ -85,7 +92,7 @@ func (a *acquaintances) init(now time.Duration, hasData bool) {
 	*a = acquaintances{
 		returning: hasData, opened: now, recorded: map[string]uint64{}, met: map[uint64]*meeting{},
 		heardTerms: map[string]uint64{}, answered: map[string]uint64{}, versions: map[string]uint32{},
-		refusals: map[string][]time.Duration{},
+		refusals: map[string][]time.Duration{}, heardEnds: map[string]place{}, witnessed: map[string]bool{},
 	}
 }
 
@@ -155,14 +162,21 @@ func (i *Checker) introducesItself(n *raftNode, intro *lockstepv1.Introduction) 
 
 func (n *raftNode) readsIntroduction(end StreamEnd, intro *lockstepv1.Introduction) {
 	peer := end.PeerIdentity.Node
-	n.met[end.Conn] = &meeting{end: end, intro: intro, memory: n.memories[peer], agreed: n.agreed}
+	n.met[end.Conn] = &meeting{end: end, intro: intro, memory: n.memories[peer], agreed: n.agreed, known: n.knows(peer)}
+	for _, m := range intro.GetMembers() {
+		n.witnessed[m.GetNode()] = n.witnessed[m.GetNode()] || m.GetNode() != peer
+	}
 	if intro.GetClusterId() != "" && intro.GetClusterId() != n.identity.Cluster || n.takesPart {
 		return
 	}
 	if term, heard := n.heardTerms[peer]; !heard || intro.GetTerm() < term {
 		n.heardTerms[peer] = intro.GetTerm()
 	}
-	if (place{intro.GetLastIndex(), intro.GetLastTerm()}).before(n.end()) {
+	last := place{intro.GetLastIndex(), intro.GetLastTerm()}
+	if oldest, heard := n.heardEnds[peer]; !heard || last.before(oldest) {
+		n.heardEnds[peer] = last
+	}
+	if last.before(n.end()) {
 		return
 	}
 	newer := new(memberList)
@@ -187,6 +201,10 @@ func (i *Checker) usesConnection(n *raftNode, end StreamEnd) {
 	listed := max(n.cluster.listed[memberDisk{peer, disk}], n.cluster.listed[memberDisk{peer, ""}])
 	i.require(removedNodesStayOut, listed >= max(m.agreed, 1),
 		"%s talks to %s with the disk %s, which no configuration from entry %d on admits", n.name, peer, disk, m.agreed)
+	if n.returning {
+		i.require(strangersNeedAWitness, m.known || n.knows(peer) || n.witnessed[peer],
+			"%s talks to %s, which neither its log nor a third node has named as a member", n.name, peer)
+	}
 	current := disk != m.memory.Disk || start > m.memory.Start || start == m.memory.Start && m.intro.GetProcess() == m.memory.Process
 	i.require(refusedDisksAreMute, current, "%s talks to start %d of %s, but remembers another process at %d",
 		n.name, start, peer, m.memory.Start)
@@ -196,6 +214,12 @@ func (i *Checker) usesConnection(n *raftNode, end StreamEnd) {
 		n.takesPart = true
 		i.checkReturn(n)
 	}
+}
+
+// knows reports whether a configuration in the node's log or snapshot names another node.
+func (n *raftNode) knows(node string) bool {
+	snapshot := n.cluster.entries[n.snapshot]
+	return n.members().everNamed(node) || snapshot != nil && snapshot.members.everNamed(node)
 }
 
 // checkOwnDisk checks that a node goes on only if its disk has all that another node remembers of it.
@@ -226,6 +250,19 @@ func (i *Checker) checkAbstention(n *raftNode, term uint64) {
 		later := slices.ContainsFunc(n.heardMembers, func(l *memberList) bool { return l.majority(n.heardBelow(term)) })
 		i.require(returningNodesAbstain, later, "%s votes in term %d, and heard of the terms %v at its start", n.name, term, n.heardTerms)
 	}
+}
+
+// checkCandidate checks a vote of a process that is too young to have gone on without any voter.
+func (i *Checker) checkCandidate(n *raftNode, candidate string, last place) {
+	if !n.returning || i.now()-n.opened >= waitForAllVoters {
+		return
+	}
+	complete := slices.ContainsFunc(n.heardMembers, func(l *memberList) bool {
+		covered, all := l.count(func(node string) bool { return !last.before(n.heardEnds[node]) })
+		return covered == all
+	})
+	i.require(returningNodesKeepTheLog, complete, "%s votes for %s, which has only %v, and heard of the logs %v at its start",
+		n.name, candidate, last, n.heardEnds)
 }
 
 // heardBelow selects this node, and those that were in an earlier term before it took part.

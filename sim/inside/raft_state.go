@@ -134,6 +134,11 @@ func (l *memberList) find(node string) raftMember {
 	return raftMember{}
 }
 
+// everNamed reports whether this configuration or an earlier one names a node. l may be nil.
+func (l *memberList) everNamed(node string) bool {
+	return l != nil && (l.find(node).node != "" || l.previous.everNamed(node))
+}
+
 // count returns the number of voters for which is holds, and that of all voters. l may be nil.
 func (l *memberList) count(is func(node string) bool) (some, all int) {
 	if l == nil {
