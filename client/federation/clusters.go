@@ -29,7 +29,7 @@ func (o *Operator) Init(ctx context.Context, federation string) error {
 
 // Add adds the cluster that has a node at one of the addresses, and returns its name. A new cluster must be empty, and owns nothing
 // until ranges are moved to it. A cluster that was restored or formed again gets the ranges of its predecessor, which must have stopped.
-// All clusters must answer.
+// All clusters must answer, and must be confirmed before a new one is added.
 func (o *Operator) Add(ctx context.Context, addresses []string, opts SyncOptions) (string, error) {
 	if err := o.begin(ctx); err != nil {
 		return "", err
@@ -77,6 +77,13 @@ func (o *Operator) examine(ctx context.Context, c *cluster) error {
 	}
 	if _, knowsHome := c.table.Clusters.Find(o.home.Cluster()); knowsHome {
 		return nil // an earlier attempt has told it
+	}
+	// Add ends with a sync, which would let a wiped cluster grant locks before its operator has waited for the old holders.
+	for _, m := range s.Clusters {
+		if m.Err == nil && !m.Table.Confirmed {
+			return refuse("cluster %s is not confirmed, and adding %s would confirm it: if it has lost data, "+
+				"wait until its old holders have stopped; then run `lockstep routes sync`, and add %[2]s", m.Name, c.name)
+		}
 	}
 	status, err := c.admin.Status(ctx, "")
 	switch {

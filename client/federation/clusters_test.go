@@ -115,6 +115,21 @@ func TestWipedClusterGetsItsRangesBack(t *testing.T) {
 	})
 }
 
+func TestAddingAClusterDoesNotConfirmAWipedOne(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.Move(t, "/orders", "b")
+		b.Clusters["b"].Restore(nil)
+		d := b.StartCluster(t, "d")
+		_, err := b.NewOperator(t, "a").Add(t.Context(), d.Addresses(), federation.SyncOptions{})
+		require.ErrorContains(t, err, "cluster b is not confirmed, and adding d would confirm it")
+		require.Empty(t, b.owners("/orders/1"))
+
+		require.NoError(t, b.sync("a"))
+		_, err = b.NewOperator(t, "a").Add(t.Context(), d.Addresses(), federation.SyncOptions{})
+		require.NoError(t, err)
+	})
+}
+
 func TestBackupsAloneDoNotKnowAllClusters(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		for _, c := range b.Clusters {
