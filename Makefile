@@ -158,9 +158,9 @@ properties: ## the long property tests of the engine, against both of its models
 
 .PHONY: unit
 unit: ## all unit, scenario and property tests (RUN=regexp chooses)
-	@# The guest is compiled when the tests that need none have passed.
+	@# The guest is compiled when the tests that need none have passed. One of its tests compiles a second host, which takes minutes at first.
 	@{ $(GO_TEST) -timeout 5m $(CHOSEN) $(filter-out $(GUEST_PACKAGES),$(UNIT_PACKAGES)) && $(MAKE) guest >&2 && \
-	  LOCKSTEP_GUEST='$(abspath $(GUEST))' $(GO_TEST) -timeout 5m $(CHOSEN) $(GUEST_PACKAGES) && \
+	  LOCKSTEP_GUEST='$(abspath $(GUEST))' $(GO_TEST) -timeout 15m $(CHOSEN) $(GUEST_PACKAGES) && \
 	  $(GO_TEST) -tags wazero -timeout 5m $(CHOSEN) ./sim/host; } | $(REPORT)
 
 .PHONY: probes
