@@ -143,8 +143,17 @@ func TestNodeRefusesToStart(t *testing.T) {
 		assert.Contains(t, out, "n1")
 	})
 	t.Run("data directory of another cluster", func(t *testing.T) {
-		code, out := serve(t, "--config", config, "--cluster", "other")
-		assert.Equal(t, 78, code, out)
-		assert.Contains(t, out, "other")
+		for _, check := range []string{"--check=true", "--check=false"} {
+			code, out := serve(t, "--config", config, "--cluster", "other", check)
+			assert.Equal(t, 78, code, out)
+			assert.Contains(t, out, `but this is node n1 of cluster "other"`)
+		}
+	})
+	t.Run("check warns of listening on loopback", func(t *testing.T) {
+		_, out := serve(t, "--config", config, "--check")
+		assert.NotContains(t, out, "Warning:")
+		code, out := serve(t, "--config", config, "--advertise", "n1.example.com:7411", "--check")
+		assert.Zero(t, code, out)
+		assert.Regexp(t, "Warning: .* this node cannot talk to other machines", out)
 	})
 }

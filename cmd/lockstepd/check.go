@@ -56,8 +56,10 @@ func check(stdout io.Writer, loaded *settings.Loaded) error {
 // warnings returns the probable mistakes in valid settings. Passwords or a load balancer may make them harmless.
 func warnings(s *settings.Settings, own *certs.Credentials) []string {
 	var found []string
-	if warning := s.Redis.Warning(); warning != "" {
-		found = append(found, warning)
+	for _, warning := range []string{s.ListenWarning(), s.Redis.Warning()} {
+		if warning != "" {
+			found = append(found, warning)
+		}
 	}
 	if s.Redis.Listen != "" && !s.Redis.Plain {
 		if host, _, _ := net.SplitHostPort(s.RedisAddress()); !own.HasHost(host) {
@@ -85,7 +87,7 @@ func checkAccess(s *settings.Settings) error {
 			problems = append(problems, coded(exits.Config, "admin.token: %w", err))
 		}
 	}
-	problems = append(problems, checkWritable("data", s.Data))
+	problems = append(problems, checkWritable("data", s.Data), checkIdentity(s))
 	if s.Audit.Size > 0 && s.Audit.Directory != "" { // otherwise it is a part of the data
 		problems = append(problems, checkWritable("audit.directory", s.Audit.Directory))
 	}
@@ -103,6 +105,18 @@ func checkAccess(s *settings.Settings) error {
 		}
 	}
 	return errors.Join(append(problems, checkFreeSpace(s))...)
+}
+
+// checkIdentity returns an error if the data belongs to another node, or if the node could not tell whose it is.
+func checkIdentity(s *settings.Settings) error {
+	have, err := disk.ReadIdentity(s.Data)
+	switch {
+	case errors.Is(err, disk.ErrFormat), errors.Is(err, disk.ErrDamaged):
+		return directoryError(s, err)
+	case err == nil && (have.Node != s.Node || have.Cluster != s.Cluster):
+		return directoryError(s, disk.ErrForeign)
+	}
+	return nil // the directory is new, or checkWritable says what is wrong
 }
 
 // backupDirectory is like writable, but the node does not create this directory: its disk may not be mounted.

@@ -72,15 +72,20 @@ func checkKeyPermissions(path string) error {
 	if err != nil {
 		return coded(exits.Config, "tls.key: %w", err)
 	}
+	owner, ok := info.Sys().(*syscall.Stat_t)
+	ofRoot := ok && owner.Uid == 0
 	others := os.FileMode(0o077)
-	if owner, ok := info.Sys().(*syscall.Stat_t); ok && owner.Uid == 0 {
+	if ofRoot {
 		others = 0o037
 	}
-	if info.Mode().Perm()&others != 0 {
-		return coded(exits.Config,
-			"tls.key: other users can read %s: run chmod 600 %s, or give it to root and the group of the node's user, and run chmod 640", path, path)
+	switch {
+	case info.Mode().Perm()&others == 0:
+		return nil
+	case ofRoot && os.Geteuid() != 0:
+		return coded(exits.Config, "tls.key: other users can read %s: run chgrp %d %[1]s && chmod 640 %[1]s", path, os.Getegid())
+	default:
+		return coded(exits.Config, "tls.key: other users can read %s: run chmod 600 %[1]s", path)
 	}
-	return nil
 }
 
 // newIdentity returns the keeper of the node's certificates. It follows their files, so that they can be replaced without a restart.

@@ -58,6 +58,9 @@ func runNode(ctx context.Context, loaded *settings.Loaded, stderr io.Writer) (er
 		return err
 	}
 	defer ports.Close()
+	if warning := s.ListenWarning(); warning != "" {
+		logger.Warn(warning)
+	}
 	directory, err := openDirectory(s, logger)
 	if err != nil {
 		return err

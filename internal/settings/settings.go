@@ -83,6 +83,16 @@ type Admin struct {
 // TLS reports whether the admin HTTP server uses TLS. Without TLS it must listen on loopback.
 func (a Admin) TLS() bool { return a.Certificate != "" || !loopback(a.Listen) }
 
+// ListenWarning returns a sentence if the node listens on loopback but advertises another address, and otherwise "".
+func (s *Settings) ListenWarning() string {
+	if !loopback(s.Listen) || loopback(s.AdvertiseAddress()) {
+		return ""
+	}
+	_, port, _ := net.SplitHostPort(s.Listen)
+	return "listen is " + s.Listen + ", so this node cannot talk to other machines, although it advertises " + s.AdvertiseAddress() +
+		": set listen to 0.0.0.0:" + port
+}
+
 // loopback reports whether only processes on this machine can reach the address.
 func loopback(address string) bool {
 	host, _, _ := net.SplitHostPort(address)
