@@ -127,5 +127,7 @@ func installReleasedServices(t *testing.T, folder string) {
 
 	m.run(t, "umount /var/lib/lockstep; rm -r /etc/lockstep /var/lib/lockstep; userdel lockstep")
 	install("### With the archive")
-	m.run(t, ready+"lockstep lock /a -- true")
+	m.run(t, ready+"lockstep set /config precious")
+	m.run(t, "dpkg --install"+deb+"; dpkg --purge lockstep; systemctl start lockstepd")
+	assert.Contains(t, m.run(t, ready+"lockstep get /config"), "precious", "a purge keeps the data of the archive's service")
 }
