@@ -50,7 +50,7 @@ exec env -i container=lockstep PATH=/usr/sbin:/usr/bin:/sbin:/bin \
 `
 
 // editComment marks the step of docs/install.md at which the reader edits the configuration.
-const editComment = "# edit node, advertise and members now"
+const editComment = "# edit node, cluster, advertise and members now"
 
 // machine is a machine with systemd.
 type machine struct{ enter []string }
@@ -235,6 +235,9 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 		},
 		"key of root": {
 			"install -m 640 n1/node-key.pem /etc/lockstep/k", "tls: {ca: ca.pem, certificate: node.pem, key: k}", "chgrp lockstep /etc/lockstep/k",
+		},
+		"key that all can read": {
+			"install -m 644 n1/node-key.pem /etc/lockstep/o", "tls: {ca: ca.pem, certificate: node.pem, key: o}", "chmod 640 /etc/lockstep/o",
 		},
 		"port of the system": {"true", `admin: {listen: "127.0.0.1:80"}`, "admin.listen: cannot listen on 127.0.0.1:80"},
 		"data that root created": {
