@@ -52,6 +52,7 @@ func TestEntryWaitsForThoseWhoAnswerToTheLastOne(t *testing.T) {
 	late := submit(t, p, 3)
 	const took = time.Millisecond
 	clock.Advance(took)
+	p.Answering()
 	l.commit(second, term)
 	require.NoError(t, clock.BlockUntilContext(t.Context(), 1))
 	require.Empty(t, l.entries, "three are there, ten more may come")
@@ -59,6 +60,7 @@ func TestEntryWaitsForThoseWhoAnswerToTheLastOne(t *testing.T) {
 	third := <-l.entries
 	require.Len(t, third.Commands, 13)
 	clock.Advance(took)
+	p.Answering()
 	l.commit(third, term)
 	require.NotNil(t, (<-late[0]).result)
 
