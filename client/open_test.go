@@ -257,11 +257,14 @@ func TestOpenReadsItsConfigurationAgain(t *testing.T) {
 	require.NoError(t, c.Close())
 }
 
-// Each client has its own connection. Their handshakes compete for the CPU, and must not keep each other from finishing.
-func TestOpenManyAtOnce(t *testing.T) {
+// TestOpenManyAtOnce has more clients, but does not run under the race detector.
+func TestOpenConcurrently(t *testing.T) { openAtOnce(t, 32) }
+
+// openAtOnce opens clients with a connection each.
+func openAtOnce(t *testing.T, clients int) {
+	t.Helper()
 	isolated(t)
 	dir := node(t)
-	const clients = 500
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // much more than a busy machine needs
 	defer cancel()
 	failed := make(chan error, clients)
