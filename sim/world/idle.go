@@ -79,7 +79,8 @@ func (c *process) idleSession(ctx context.Context, g *gate.Gate, s *client.Sessi
 		return name == "client.Client" || name == "client.link" || name == "client.conn" || idleness.Skips(name)
 	}
 	measure := func(*machine) census.Counts { return census.Fields(skip, []any{s}, nil /* orphans */) }
-	for began := w.Now(); w.Now() < began+w.plan.Settings.LiveWithin/3; {
+	// An inherited grant that was revoked is not among Grants, but remains until the takeover wait of one TTL has ended.
+	for began := w.Now(); w.Now() < began+w.plan.Settings.LiveWithin/3+s.TTL(); {
 		if s.Context().Err() != nil || len(s.Grants()) > 0 || w.standstill(ctx, time.Millisecond+(w.Now()-began)/2) != nil {
 			return
 		}
