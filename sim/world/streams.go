@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -118,7 +119,7 @@ func (c *faultyConn) faulty(s transport.Stream) transport.Stream {
 	if limit := c.worse.BulkLag; limit > 0 && s.Purpose() == transport.PurposeBulk {
 		s = &lateStream{Stream: s, lag: time.Duration(c.net.chance.Int64N(int64(limit)) + 1)}
 	}
-	return &faultyStream{s, c, random.Pick(c.net.chance, 0, 0, 1, 3)}
+	return &faultyStream{Stream: s, conn: c, weight: random.Pick(c.net.chance, 0, 0, 1, 3)}
 }
 
 func (c *faultyConn) Park(ready func()) bool { return gate.Park(c.Conn, ready) }
@@ -188,6 +189,12 @@ type faultyStream struct {
 	conn *faultyConn
 	// weight multiplies its chance to stall. If all streams were equally slow, few would overtake others.
 	weight int
+	reset  atomic.Bool
+}
+
+func (s *faultyStream) Reset() {
+	s.reset.Store(true)
+	s.Stream.Reset()
 }
 
 func (s *faultyStream) Park(ready func()) bool { return gate.Park(s.Stream, ready) }
@@ -201,12 +208,17 @@ func (s *faultyStream) TryWrite(p []byte) bool {
 }
 
 func (s *faultyStream) Read(p []byte) (int, error) {
-	const step = 20 * time.Millisecond // a stall ends with its fault, or with its connection
+	const step = 20 * time.Millisecond
 	n, err := s.Stream.Read(p)
-	for left := s.conn.stalls(s.weight); n > 0 && left > 0 && s.conn.mayStall() && s.conn.Context().Err() == nil; left -= step {
+	for left := s.conn.stalls(s.weight); n > 0 && left > 0 && s.staysStalled(); left -= step {
 		clockwork.NewRealClock().Sleep(min(left, step))
 	}
 	return n, err
+}
+
+// staysStalled reports whether a stall goes on. It ends with its fault, its stream or its connection.
+func (s *faultyStream) staysStalled() bool {
+	return s.conn.mayStall() && !s.reset.Load() && s.conn.Context().Err() == nil
 }
 
 func (s *faultyStream) Write(p []byte) (int, error) {
