@@ -40,8 +40,9 @@ HELM := $(TOOLS)/kubernetes-helm/4.2.0/bin/helm
 # `make lint` does what `go test` would do with go vet.
 GO_TEST = $(SEEDED) $(GO) test -json -vet=off -shuffle=$(if $(CI),1,on)
 # gotestsum prints what `go test` writes into a pipe. Command skips then lists the skipped tests, and fails if no test ran.
-# With STRICT=1 it also fails if a test lacked a program.
-REPORT = $(TOOL) gotestsum --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile $(BIN)/$@.json --raw-command -- cat && \
+# With STRICT=1 it also fails if a test lacked a program. gotestsum is built first, because `go test` fails if nobody reads the pipe.
+REPORT = $(shell $(TOOL) -n gotestsum) --format pkgname --format-hide-empty-pkg --hide-summary skipped \
+  --jsonfile $(BIN)/$@.json --raw-command -- cat && \
   $(GO) run ./internal/skips $(if $(STRICT),-strict) < $(BIN)/$@.json
 
 # Compilers, linters and unit tests spend less time on collecting garbage, and take more memory. Nodes that run as processes do not.
