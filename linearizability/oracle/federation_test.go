@@ -74,6 +74,18 @@ func (f *federation) forget(cluster string) {
 	f.value(history.OpReadValue, history.Value{})
 }
 
+// forgetCopy writes a value, and moves it to b with these events there. Then it reads no value.
+func (f *federation) forgetCopy(events ...history.Event) {
+	f.value(history.OpSetValue, history.Value{Data: "v", Version: 6})
+	for _, e := range events {
+		f.in("b", e)
+	}
+	given := history.RouteTable{Confirmed: true, Routes: history.ListOf(history.Route{Range: history.Range{Path: "/"}, Cluster: "b"})}
+	f.in("a", history.Entry{Commands: []history.Command{{Kind: history.CommandGiveRange, Number: 7}}, Table: given})
+	f.routes("b", "b")
+	f.value(history.OpReadValue, history.Value{})
+}
+
 // skip lets a watch miss the last change before a move, and then take a step.
 func (f *federation) skip(step history.WatchStep) {
 	f.in("", history.Watch{Step: history.WatchBegin, Prefix: "/x"})
@@ -85,6 +97,7 @@ func (f *federation) skip(step history.WatchStep) {
 
 func TestOraclesJudgeAcrossClusters(t *testing.T) {
 	settled := history.Phase{Name: history.PhaseSettled}
+	page := history.Entry{Commands: []history.Command{{Kind: history.CommandCopyValues, Number: 7}}}
 	for _, c := range []struct {
 		name, oracle, says string
 		happens            func(f *federation)
@@ -103,6 +116,9 @@ func TestOraclesJudgeAcrossClusters(t *testing.T) {
 		{"another's loss excuses no holder", "VALIDITY", "both consider", func(f *federation) { f.in("b", history.Loss{}); f.overlap() }},
 		{"a lost value", "PORC", "", func(f *federation) { f.forget("a") }},
 		{"another's loss excuses no value", "PORC", "reads no value", func(f *federation) { f.forget("b") }},
+		{"a lost copy", "PORC", "", func(f *federation) { f.forgetCopy(page, history.Loss{}) }},
+		{"a loss before the last page", "PORC", "reads no value", func(f *federation) { f.forgetCopy(page, history.Loss{}, page) }},
+		{"a move excuses no value", "PORC", "reads no value", func(f *federation) { f.forgetCopy(page) }},
 		{"a version falls after a loss", "PORC", "version 3", func(f *federation) {
 			f.forget("a")
 			f.value(history.OpSetValue, history.Value{Data: "w", Version: 3})
