@@ -66,17 +66,17 @@ func (l *leadership) checkDecisions(a *replica.Applied) {
 
 // checkUndecided counts the time between two entries against the silent sessions. Most of a long gap does not count, because the leader
 // may have been stalled, or unable to commit.
-func (l *leadership) checkUndecided(gap time.Duration) {
+func (l *leadership) checkUndecided(e *engine.Engine, gap time.Duration) {
 	const maxGap, margin = 250 * time.Millisecond, 2 * time.Second
 	for _, id := range slices.Sorted(maps.Keys(l.undecided)) {
-		s := l.log.session(id).at(l.applied)
-		if !s.alive || s.silence == 0 || len(l.impaired[l.name]) > 0 {
+		s, found := e.Session(engine.SessionID(id)) // the log does not show that a restore has lengthened the TTL and cleared the silence
+		if !found || s.State == engine.SessionExpired || s.Silence == 0 || len(l.impaired[l.name]) > 0 {
 			delete(l.undecided, id)
 			continue
 		}
 		l.undecided[id] += min(gap, maxGap)
-		l.require(silentSessionsExpire, l.undecided[id] <= s.ttl+margin,
-			"%s has committed entries for %v, but none about session %d, which is silent and has a TTL of %v", l.name, l.undecided[id], id, s.ttl)
+		l.require(silentSessionsExpire, l.undecided[id] <= s.TTL+margin,
+			"%s has committed entries for %v, but none about session %d, which is silent and has a TTL of %v", l.name, l.undecided[id], id, s.TTL)
 	}
 }
 
