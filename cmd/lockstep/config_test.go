@@ -56,7 +56,12 @@ func TestConfigIsWrittenAndShown(t *testing.T) {
 	out, _ := lockstepSays(t, cli.ExitOK, "config")
 	assert.Regexp(t, `cluster +orders +\S+client.yaml:2\n`, out)
 	assert.Regexp(t, `endpoints +10.0.0.1:7411,10.0.0.2:7411 +\S+client.yaml:3\n`, out)
-	assert.Contains(t, out, "The certificate belongs to backup and is valid until "+time.Now().UTC().Format("2006-"))
+	_, after, found := strings.Cut(out, "The certificate belongs to backup and is valid until ")
+	require.True(t, found, out)
+	text, _, _ := strings.Cut(after, ".\n")
+	until, err := time.Parse(time.RFC3339, text)
+	require.NoError(t, err)
+	assert.WithinDuration(t, time.Now().Add(time.Hour), until, 10*time.Minute)
 
 	_, errs = lockstepSays(t, cli.ExitUsage, "config add orders --endpoints 10.0.0.9:7411"+flags)
 	assert.Contains(t, errs, "client.yaml:2; to replace it: --replace")
