@@ -99,7 +99,7 @@ func (l *leadership) adoptConfiguration() {
 
 func (l *leadership) apply(e *engine.Engine, a *replica.Applied, voters func() []string) {
 	if !l.full[a.Entry.Index] { // otherwise a decision may still be in the queue
-		l.checkUndecided(e, l.proposed[a.Entry.Index] - l.committed)
+		l.checkUndecided(e, l.proposed[a.Entry.Index]-l.committed)
 	}
 	delete(l.full, a.Entry.Index)
 	l.committed = l.proposed[a.Entry.Index]
