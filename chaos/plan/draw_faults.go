@@ -44,7 +44,7 @@ func (d *drawing) faults(r *rand.Rand) {
 }
 
 // mildFaults appends a phase to two plans in three, in which many requests fail or overtake each other, and no process dies. A crash
-// would erase what an error path has left behind, before LIVE and the census can see it.
+// would erase what an error path has left behind, before the liveness oracle and the census can see it.
 func (d *drawing) mildFaults(r *rand.Rand) {
 	const length = 8 * time.Second
 	if !d.limits.allowExtras() || d.limits.Duration > 0 || random.OneIn(r, 3) {

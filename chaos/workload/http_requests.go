@@ -23,7 +23,8 @@ import (
 
 const headerSession = "Lockstep-Session"
 
-// askSession returns the answer to a request of a session. It records each attempt, so WIT judges them like those of the Go client.
+// askSession returns the answer to a request of a session. It records each attempt, so the
+// reference-model oracle judges them like those of the Go client.
 func askSession[In any](ctx context.Context, s *httpSession, method string, request *In) (answer *lockstepv1.NodeFrame, err error) {
 	ctx, cancel := s.within(ctx, leaseTimeout)
 	defer cancel()

@@ -9,8 +9,9 @@ import (
 	"lockstep/chaos/plan"
 )
 
-// tour shows that each kind of caller gets free locks through each healed node. It retries for as long as ctx lasts, so LIVE reports a
-// failure. It visits one node after the other, with a client that knows no other.
+// tour shows that each kind of caller gets free locks through each healed node. It retries for as
+// long as ctx lasts, so the liveness oracle reports a failure. It visits one node after the other,
+// with a client that knows no other.
 func (p *process) tour(ctx context.Context) {
 	if !p.cfg.Plan.Settings.Tour || p.deps.Tours == nil || ctx.Err() != nil || !p.deps.Tours() {
 		return

@@ -12,6 +12,7 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/internal/render"
+	"lockstep/linearizability/history"
 	"lockstep/sim/judge"
 	"lockstep/sim/swarm"
 )
@@ -32,7 +33,7 @@ var targets = []struct {
 	{"load, quic", plan.SceneLoad, plan.QUIC, time.Second, 100},
 }
 
-// maxShare is the maximum share of a run's real time that the WIT oracle may take.
+// maxShare is the maximum share of a run's real time that the reference-model oracle may take.
 const maxShare = 0.05
 
 // measurement is one figure of the benchmark, the median of its runs.
@@ -140,11 +141,11 @@ func (b benchmark) write(out io.Writer) error {
 	fmt.Fprintln(w, "WHAT\tFIGURE\tUNIT\tTARGET\tRATIO\tORACLES\tWITNESS\t")
 	for _, m := range b.Figures {
 		fmt.Fprintf(w, "%s\t%.1f\t%s\t%.0f\t%.2f\t%.1f %%\t%.1f %%\t\n",
-			m.Name, m.Figure, m.Unit, m.Target, m.Ratio, 100*m.Oracles, 100*m.ByOracle["WIT"])
+			m.Name, m.Figure, m.Unit, m.Target, m.Ratio, 100*m.Oracles, 100*m.ByOracle[history.OracleReferenceModel])
 	}
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "\ntargets: every ratio at least 1, and the WIT oracle below %.0f %% of a run\n", 100*maxShare)
+	_, err := fmt.Fprintf(out, "\ntargets: every ratio at least 1, and the reference-model oracle below %.0f %% of a run\n", 100*maxShare)
 	return err
 }

@@ -24,7 +24,6 @@ import (
 	"lockstep/linearizability/history"
 	"lockstep/sim/inside"
 	"lockstep/sim/judge"
-	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/program"
 	"lockstep/sim/world"
 )
@@ -171,9 +170,9 @@ func (r *chaosRun) play(ctx context.Context, p plan.Plan, cfg process.Config) (*
 		return nil, err
 	}
 	known := program.RunResult{World: played.Outcome}
-	known.Inside = inside.Report{Checks: map[string]uint64{catalog.HASH: played.Compared}}
+	known.Inside = inside.Report{Checks: map[string]uint64{history.OracleReplicaState: played.Compared}}
 	for _, says := range played.Disagreements {
-		known.Inside.Findings = append(known.Inside.Findings, history.Finding{Oracle: catalog.HASH, Says: says})
+		known.Inside.Findings = append(known.Inside.Findings, history.Finding{Oracle: history.OracleReplicaState, Says: says})
 	}
 	if len(played.Unexpected) > 0 {
 		err = errors.Join(err, errors.New(strings.Join(played.Unexpected, "; ")))

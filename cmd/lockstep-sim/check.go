@@ -34,8 +34,8 @@ func (a *app) checkCommand() *cobra.Command {
 		Long: `Reads a history and checks it with every oracle that needs nothing but the history. It prints
 what each oracle guarantees, how many checks it made, and what it found and when. "run" and
 "chaos" store a history with --history, and with every failure. This command needs neither the
-guest program nor a cluster. It lists the oracles that a history is not enough for (RULES, LIVE,
-most of HASH); they checked the run itself.
+guest program nor a cluster. It also lists the oracles that need more than a history, and
+therefore only check live runs.
 
 A history does not pass if its end is missing, if it contains nothing to check, or if an oracle
 could not decide in time. FILE may be - for standard input.

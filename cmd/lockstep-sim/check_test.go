@@ -43,8 +43,8 @@ func TestCheck(t *testing.T) {
 		says       string
 		last       string
 	}{
-		{"kept", storedHistory, 0, "PORC      ok         19 checks", "verdict=ok"},
-		{"granted twice", twice(t), 10, "SAFETY: PORC, WIT found violations", "verdict=safety"},
+		{"kept", storedHistory, 0, "linearizability  ok         19 checks", "verdict=ok"},
+		{"granted twice", twice(t), 10, "SAFETY: linearizability, reference-model found violations", "verdict=safety"},
 		{"empty", empty, 14, "VACUOUS: the history is empty", "verdict=vacuous"},
 		{"without its end", lied(t, `"name":"end"`, `"name":"settled"`, 1), 14, "VACUOUS: the history is incomplete", "verdict=vacuous"},
 	} {
@@ -91,11 +91,11 @@ func TestCheckDraws(t *testing.T) {
 	}
 	require.NoError(t, json.Unmarshal(out.Bytes(), &document))
 	assert.Equal(t, "safety", document.Outcome)
-	assert.Equal(t, "PORC", document.Oracles[0].Oracle)
+	assert.Equal(t, "linearizability", document.Oracles[0].Oracle)
 	assert.Equal(t, file, document.Page)
 	page, err := os.ReadFile(file)
 	require.NoError(t, err)
-	assert.Contains(t, string(page), "<title>PORC: ")
+	assert.Contains(t, string(page), "<title>linearizability: ")
 
 	// An empty history is checked and drawn, too.
 	out.Reset()
@@ -119,14 +119,14 @@ func TestCheckAgreesWithTheRun(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "run.jsonl")
 			args := []string{
-				"run", "--guest", guest, "--plan", "../../sim/testdata/oracles/validity.plan",
+				"run", "--guest", guest, "--plan", "../../sim/testdata/oracles/exclusion.plan",
 				"--with-mutant", c.plant, "--history", file, "--no-shrink", "--once",
 			}
 			var out, errs bytes.Buffer
 			require.Equal(t, c.code, run(args, &out, &errs), errs.String())
 			out.Reset()
 			require.Equal(t, c.code, run([]string{"check", file}, &out, &errs), "%s%s", out.String(), errs.String())
-			assert.Equal(t, c.code != 0, strings.Contains(out.String(), "VALIDITY  SAFETY"))
+			assert.Equal(t, c.code != 0, strings.Contains(out.String(), "exclusion        SAFETY"))
 		})
 	}
 }

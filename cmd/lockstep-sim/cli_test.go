@@ -28,7 +28,7 @@ func TestWrongUsageSaysWhatToWrite(t *testing.T) {
 		{"typo in a kind", "draw --seed 1 --kinds zombi", `did you mean "zombie"?`},
 		{"unknown bug", "draw --seed 1 --with-mutant M99", `unknown name "M99"`},
 		{"unknown mutant", "draw --seed 1 --mutant M99", `unknown mutant "M99"`},
-		{"unknown oracle", "draw --seed 1 --silent WAT", `did you mean "WATCH"?`},
+		{"unknown oracle", "draw --seed 1 --silent watch", `did you mean "watches"?`},
 		{"mutant and more", "draw --seed 1 --mutant readers-pass-writer --calm", "--mutant already sets --calm"},
 		{"no source", "run", "specify a --seed or a --plan"},
 		{"two sources", "run --seed 1 --plan x", "choose one of --seed and --plan"},

@@ -18,6 +18,7 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/internal/render"
+	"lockstep/linearizability/history"
 	"lockstep/sim/host"
 	"lockstep/sim/judge"
 	"lockstep/sim/mutants"
@@ -70,7 +71,7 @@ func TestRunInWhichNothingHappensIsVacuous(t *testing.T) {
 
 // With a single step, no search for a linearization can finish, and all other oracles are disabled.
 func TestRunThatNobodyCanDecideFails(t *testing.T) {
-	others := slices.DeleteFunc(catalog.Oracles(), func(o string) bool { return o == catalog.PORC })
+	others := slices.DeleteFunc(history.Oracles(), func(o string) bool { return o == history.OracleLinearizability })
 	code, says := gated(t, "run", "--once", "--no-shrink", "--steps", "1", "--with-mutant", "release-ignores-count",
 		"--silent", strings.Join(others, ","),
 		"--plan", file(t, t.TempDir(), "taken.plan", taken))
@@ -87,9 +88,9 @@ func TestPlansThatMissTheirExpectationsFail(t *testing.T) {
 		"mark":     "# expect ok\n# reaches " + unreached + "\n" + once,
 		"quiet":    "# expect ok\n" + quiet,
 		"verdict":  "# mutant release-ignores-count expect liveness\n" + once,
-		"silence":  "# mutant release-ignores-count expect WIT\n" + once,
-		"oracle":   "# mutant release-ignores-count expect WATCH\n" + taken,
-		"needless": "# mutant token-counter-per-lock expect only FENCE\n" + once + "step c1/w1 think=50ms acquire keep=10ms\n",
+		"silence":  "# mutant release-ignores-count expect reference-model\n" + once,
+		"oracle":   "# mutant release-ignores-count expect watches\n" + taken,
+		"needless": "# mutant token-counter-per-lock expect only fencing\n" + once + "step c1/w1 think=50ms acquire keep=10ms\n",
 	} {
 		file(t, dir, name+".plan", text+"set voters=1\n")
 	}
@@ -105,8 +106,8 @@ func TestPlansThatMissTheirExpectationsFail(t *testing.T) {
 		`mark.plan: "` + unreached + `" was reached in 0 of 16 schedules`,
 		`verdict.plan: .* the verdict is ok instead of liveness`,
 		`silence.plan: .* nothing was found: the verdict is ok`,
-		`oracle.plan: .* WATCH found nothing, but `,
-		`needless.plan: .* FENCE is not needed`,
+		`oracle.plan: .* watches found nothing, but `,
+		`needless.plan: .* fencing is not needed`,
 		`5 of 6 plans`,
 	} {
 		assert.Regexp(t, want, says)
@@ -235,7 +236,7 @@ func TestBugsThatLiveFail(t *testing.T) {
 	}
 	lives(hunted(playing(once, same)))
 	lives(hunted(playing(taken, func(o *judge.Options) {
-		o.Steps, o.Silent = 1, slices.DeleteFunc(catalog.Oracles(), func(o string) bool { return o == catalog.PORC })
+		o.Steps, o.Silent = 1, slices.DeleteFunc(history.Oracles(), func(o string) bool { return o == history.OracleLinearizability })
 	})))
 
 	// The canary acts in one run of a hundred, and only if a lock is granted twice.

@@ -27,8 +27,8 @@ func (a *app) plansCommand() *cobra.Command {
 
 Comments in a plan may claim that it catches a mutant or reaches a coverage mark:
 
-  # mutant readers-pass-writer expect liveness LIVE
-  # mutant watch-skips-event expect only WATCH
+  # mutant readers-pass-writer expect liveness liveness
+  # mutant watch-skips-event expect only watches
   # reaches engine: an owner acquired a lock that it already held
 
 --claims checks these instead: it tries the schedule seeds 1 to 16 until each claim has held

@@ -9,6 +9,7 @@ import (
 	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
 	"lockstep/internal/suggest"
+	"lockstep/linearizability/history"
 	"lockstep/sim/mutants"
 	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/swarm"
@@ -39,7 +40,7 @@ func addRecipeFlags(cmd *cobra.Command) *recipeFlags {
 	flags.StringVar(&r.mutant, "mutant", "", "switch on this `mutant`, with the workload and faults that \"lockstep-sim mutants\" uses for it")
 	for flag, words := range map[string][]string{
 		"scene": scenes(), "transport": plan.Transports(),
-		"kinds": kindNames(), "with-mutant": mutantNames(), "mutant": mutantNames(), "silent": catalog.Oracles(),
+		"kinds": kindNames(), "with-mutant": mutantNames(), "mutant": mutantNames(), "silent": history.Oracles(),
 	} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
 	}
@@ -51,7 +52,7 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.Recipe, error) {
 	recipe := r.given
 	l := &recipe.Limits
 	for flag, c := range map[string]struct{ words, of []string }{
-		"kinds": {l.Kinds, kindNames()}, "with-mutant": {recipe.Mutants, mutantNames()}, "silent": {recipe.Silent, catalog.Oracles()},
+		"kinds": {l.Kinds, kindNames()}, "with-mutant": {recipe.Mutants, mutantNames()}, "silent": {recipe.Silent, history.Oracles()},
 	} {
 		if err := checkNames(cmd, flag, c.words, c.of); err != nil {
 			return swarm.Recipe{}, err

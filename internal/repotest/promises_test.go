@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/chaos/fault"
-	"lockstep/sim/mutants/catalog"
+	"lockstep/linearizability/history"
 )
 
 func TestEachFaultTestsAPromise(t *testing.T) {
@@ -26,6 +26,6 @@ func TestEachFaultTestsAPromise(t *testing.T) {
 		text := markup.ReplaceAllString(strings.Join(guarantee.FindAllString(string(document), -1), " "), "")
 		assert.NotEmpty(t, p.Sentence, k.Name)
 		assert.Contains(t, strings.Join(strings.Fields(text), " "), p.Sentence, k.Name)
-		assert.Contains(t, catalog.Oracles(), p.Oracle, k.Name)
+		assert.Contains(t, history.Oracles(), p.Oracle, k.Name)
 	}
 }

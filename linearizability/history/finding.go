@@ -2,6 +2,35 @@ package history
 
 import "time"
 
+// Oracle names, as they appear in findings and on the command line. docs/verification.md describes
+// what each oracle checks.
+const (
+	OracleLinearizability = "linearizability"
+	OracleReferenceModel  = "reference-model"
+	OracleReplicaState    = "replica-state"
+	OracleProtocolRules   = "protocol-rules"
+	OracleExclusion       = "exclusion"
+	OracleRetention       = "retention"
+	OracleFencing         = "fencing"
+	OracleDeadlines       = "deadlines"
+	OracleLiveness        = "liveness"
+	OracleWatches         = "watches"
+	OraclePermissions     = "permissions"
+	OracleSingleHistory   = "single-history"
+	OracleAuditLog        = "audit-log"
+	OracleStableLeader    = "stable-leader"
+	OraclePathOwnership   = "path-ownership"
+)
+
+// Oracles returns the names of all oracles.
+func Oracles() []string {
+	return []string{
+		OracleLinearizability, OracleReferenceModel, OracleReplicaState, OracleProtocolRules, OracleExclusion,
+		OracleRetention, OracleFencing, OracleDeadlines, OracleLiveness, OracleWatches,
+		OraclePermissions, OracleSingleHistory, OracleAuditLog, OracleStableLeader, OraclePathOwnership,
+	}
+}
+
 // Finding is a violation that an oracle found in a run.
 type Finding struct {
 	Oracle string `json:"oracle"`

@@ -102,30 +102,30 @@ func TestOraclesJudgeAcrossClusters(t *testing.T) {
 		name, oracle, says string
 		happens            func(f *federation)
 	}{
-		{"a move", "OWNER", "", func(f *federation) { f.move(); f.in("", settled) }},
-		{"two owners", "OWNER", "2 clusters [a b] serve", func(f *federation) { f.routes("b", "b") }},
-		{"no owner", "OWNER", "0 clusters", func(f *federation) { f.in("a", history.Epoch{}); f.in("", settled) }},
-		{"a foreign grant", "OWNER", "does not serve /x", func(f *federation) { f.change("b", history.ChangeGranted, 9, 8) }},
-		{"a held lock moves", "OWNER", "gives /x away", func(f *federation) { f.routes("a", "b") }},
-		{"a lock delay moves", "OWNER", "gives /x away", func(f *federation) { f.change("a", history.ChangeClosed, 5, 0); f.move() }},
-		{"tokens rise", "FENCE", "", func(f *federation) { f.change("b", history.ChangeGranted, 9, 5) }},
-		{"a low floor", "FENCE", "below token 5", func(f *federation) { f.change("b", history.ChangeGranted, 9, 4) }},
-		{"the same token", "FENCE", "token 5 after token 5", func(f *federation) { f.change("b", history.ChangeGranted, 5, 4) }},
-		{"two holders", "VALIDITY", "both consider it valid", (*federation).overlap},
-		{"a lost grant", "VALIDITY", "", func(f *federation) { f.in("a", history.Loss{}); f.overlap() }},
-		{"another's loss excuses no holder", "VALIDITY", "both consider", func(f *federation) { f.in("b", history.Loss{}); f.overlap() }},
-		{"a lost value", "PORC", "", func(f *federation) { f.forget("a") }},
-		{"another's loss excuses no value", "PORC", "reads no value", func(f *federation) { f.forget("b") }},
-		{"a lost copy", "PORC", "", func(f *federation) { f.forgetCopy(page, history.Loss{}) }},
-		{"a loss before the last page", "PORC", "reads no value", func(f *federation) { f.forgetCopy(page, history.Loss{}, page) }},
-		{"a move excuses no value", "PORC", "reads no value", func(f *federation) { f.forgetCopy(page) }},
-		{"a version falls after a loss", "PORC", "version 3", func(f *federation) {
+		{"a move", "path-ownership", "", func(f *federation) { f.move(); f.in("", settled) }},
+		{"two owners", "path-ownership", "2 clusters [a b] serve", func(f *federation) { f.routes("b", "b") }},
+		{"no owner", "path-ownership", "0 clusters", func(f *federation) { f.in("a", history.Epoch{}); f.in("", settled) }},
+		{"a foreign grant", "path-ownership", "does not serve /x", func(f *federation) { f.change("b", history.ChangeGranted, 9, 8) }},
+		{"a held lock moves", "path-ownership", "gives /x away", func(f *federation) { f.routes("a", "b") }},
+		{"a lock delay moves", "path-ownership", "gives /x away", func(f *federation) { f.change("a", history.ChangeClosed, 5, 0); f.move() }},
+		{"tokens rise", "fencing", "", func(f *federation) { f.change("b", history.ChangeGranted, 9, 5) }},
+		{"a low floor", "fencing", "below token 5", func(f *federation) { f.change("b", history.ChangeGranted, 9, 4) }},
+		{"the same token", "fencing", "token 5 after token 5", func(f *federation) { f.change("b", history.ChangeGranted, 5, 4) }},
+		{"two holders", "exclusion", "both consider it valid", (*federation).overlap},
+		{"a lost grant", "exclusion", "", func(f *federation) { f.in("a", history.Loss{}); f.overlap() }},
+		{"another's loss excuses no holder", "exclusion", "both consider", func(f *federation) { f.in("b", history.Loss{}); f.overlap() }},
+		{"a lost value", "linearizability", "", func(f *federation) { f.forget("a") }},
+		{"another's loss excuses no value", "linearizability", "reads no value", func(f *federation) { f.forget("b") }},
+		{"a lost copy", "linearizability", "", func(f *federation) { f.forgetCopy(page, history.Loss{}) }},
+		{"a loss before the last page", "linearizability", "reads no value", func(f *federation) { f.forgetCopy(page, history.Loss{}, page) }},
+		{"a move excuses no value", "linearizability", "reads no value", func(f *federation) { f.forgetCopy(page) }},
+		{"a version falls after a loss", "linearizability", "version 3", func(f *federation) {
 			f.forget("a")
 			f.value(history.OpSetValue, history.Value{Data: "w", Version: 3})
 		}},
-		{"a watch starts over", "WATCH", "", func(f *federation) { f.skip(history.WatchHistoryGone) }},
-		{"a watch has a gap", "WATCH", "leaves out", func(f *federation) { f.skip(0) }},
-		{"each cluster is judged", "HASH", "in cluster b", func(f *federation) {
+		{"a watch starts over", "watches", "", func(f *federation) { f.skip(history.WatchHistoryGone) }},
+		{"a watch has a gap", "watches", "leaves out", func(f *federation) { f.skip(0) }},
+		{"each cluster is judged", "replica-state", "in cluster b", func(f *federation) {
 			f.in("a", history.Applied{Digest: "1"})
 			f.in("b", history.Applied{Digest: "2"})
 			f.in("b", history.Applied{Digest: "3"})

@@ -14,7 +14,7 @@ import (
 // excludes can write.
 //
 // If the history lacks log entries, Fence checks the grants that callers were told of.
-var Fence = Oracle{"FENCE", "Tokens rise with every grant and are never used again, " +
+var Fence = Oracle{history.OracleFencing, "Tokens rise with every grant and are never used again, " +
 	"floors lie between the past and the token, and a guarded resource refuses the past.", checkFence}
 
 // checkFence follows tokens through the log and to the resources.

@@ -13,7 +13,7 @@ import (
 // timed grant is valid until (1-2r) of the remaining hold after the client asked for it. Both end
 // earlier only if the log ends them, if the application does, or if the client's clock is set
 // forward.
-var Held = Oracle{"HELD", "No client gives a session, a grant or a wait up before its time.", checkHeld}
+var Held = Oracle{history.OracleRetention, "No client gives a session, a grant or a wait up before its time.", checkHeld}
 
 // checkHeld tracks what each client must consider valid.
 func checkHeld(log *history.Log) Judgement {

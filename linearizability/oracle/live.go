@@ -11,7 +11,7 @@ import (
 // Live checks that a healed core finishes while everything else stays as it is. It requires a run
 // that healed a core and was observed until its end.
 var Live = Oracle{
-	"LIVE", "Once a majority of the nodes and some clients are healed, " +
+	history.OracleLiveness, "Once a majority of the nodes and some clients are healed, " +
 		"and everything else stays as it is, these clients finish what they have begun, " +
 		"these nodes catch up, and what others left behind is cleared away, within a bound. " +
 		"Where a plan sets a bound for it, no failure keeps a client from its next grant for longer.", checkLive,

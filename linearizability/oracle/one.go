@@ -10,7 +10,8 @@ import (
 // contents of their disks: a node must not take part if its disk has lost data, or never belonged
 // to the cluster. States checks that all nodes apply the same entries, and Fence that tokens rise.
 var One = Oracle{
-	"ONE", "A cluster has one identity and one log, which never begins anew; and no node votes, applies entries or serves clients " +
+	history.OracleSingleHistory,
+	"A cluster has one identity and one log, which never begins anew; and no node votes, applies entries or serves clients " +
 		"with an empty disk, an old copy of its own or a copy of another node's, " +
 		"unless an operator has let that disk take the old one's place.", checkOne,
 }

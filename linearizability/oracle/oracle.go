@@ -10,7 +10,7 @@ import (
 
 // Oracle is a promise with the function that checks it.
 type Oracle struct {
-	// Name is a short name in capitals, Claim states the promise in one sentence.
+	// Name is one of history.Oracles. Claim states the promise in one sentence.
 	Name, Claim string
 	// Check looks for violations of the promise. It does not modify the history.
 	Check func(log *history.Log) Judgement

@@ -10,7 +10,7 @@ import (
 
 // Owner checks that the clusters of a federation divide the paths among them. It goes by the tables that their nodes have applied.
 var Owner = Oracle{
-	"OWNER", "At most one cluster serves a path, and one does after the healing and a sync. " +
+	history.OraclePathOwnership, "At most one cluster serves a path, and one does after the healing and a sync. " +
 		"No other cluster grants its lock or writes its value, and it does not move while it has a grant, a waiter or a lock delay.", checkOwner,
 }
 

@@ -31,7 +31,7 @@ const DefaultSteps = 1_000_000
 
 // Oracle returns the oracle that searches with p.
 func (p Porcupine) Oracle() Oracle {
-	return Oracle{"PORC", "The exclusive grants of each lock, and the reads and writes of its value, have an order, " +
+	return Oracle{history.OracleLinearizability, "The exclusive grants of each lock, and the reads and writes of its value, have an order, " +
 		"each operation between its call and its return, in which all that callers were told is true.", p.Check}
 }
 

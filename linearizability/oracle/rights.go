@@ -11,7 +11,7 @@ import (
 // did for them, with the access control lists alone. Witness checks that clients are told everything that
 // they may know. Runs without a list have nothing to check.
 var Rights = Oracle{
-	"RIGHTS",
+	history.OraclePermissions,
 	"No client learns of a lock that it may not read, and none gets, waits for, writes or takes away a lock without the right to do so, " +
 		"by the access control list at that place in the log.", checkRights,
 }

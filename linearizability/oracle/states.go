@@ -4,7 +4,7 @@ import "lockstep/linearizability/history"
 
 // States checks that replicas have equal states, as far as the history contains them. Real nodes
 // report digests; the simulator compares the states of simulated nodes from inside.
-var States = Oracle{"HASH", "Nodes report the same state at the same log index.", checkStates}
+var States = Oracle{history.OracleReplicaState, "Nodes report the same state at the same log index.", checkStates}
 
 // checkStates compares the digests at each index with the first one reported.
 func checkStates(log *history.Log) Judgement {

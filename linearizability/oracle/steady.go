@@ -10,7 +10,7 @@ import (
 
 // Steady checks that a healthy majority keeps its leader. Needless elections break no other promise, but each of them
 // stalls all clients.
-var Steady = Oracle{"STEADY", "A leader stays while it and a majority are healthy, unless it is asked to give way. " +
+var Steady = Oracle{history.OracleStableLeader, "A leader stays while it and a majority are healthy, unless it is asked to give way. " +
 	"In a healthy cluster it gives way when it is asked.", checkSteady}
 
 const (

@@ -13,7 +13,8 @@ import (
 // time runs no faster than true time. Time also checks that nothing ends late: deadlines fire as
 // soon as log time has reached them, and sessions of dead clients expire once leaders have observed
 // their silence for long enough. Clock rates may deviate by as much as the run states.
-var Time = Oracle{"TIME", "No session, hold, wait or lock-delay ends before its time, log time runs no faster than the worst clock, " +
+var Time = Oracle{history.OracleDeadlines, "No session, hold, wait or lock-delay ends before its time, " +
+	"log time runs no faster than the worst clock, " +
 	"and what is due fires, also under changes of leader.", checkTime}
 
 // checkTime tracks deadlines through the log.
@@ -25,7 +26,7 @@ func checkTime(log *history.Log) Judgement {
 	d, s := newDelays(log, &t.Judgement), newSilences(log, &t.Judgement)
 	d.limit = int(cmp.Or(log.Header().Limits.DuePerEntry, model.DefaultLimits().DuePerEntry))
 	if moves := log.Header().Limits.MovesPerEntry; moves != 0 && moves < model.DefaultLimits().MovesPerEntry {
-		d.limit = 1 // a single deadline can take all moves of its entry; WIT counts them
+		d.limit = 1 // a single deadline can take all moves of its entry; the reference-model oracle counts them
 	}
 	promised := newPromises()
 	for _, l := range log.Lines {

@@ -12,7 +12,7 @@ import (
 // incompatible grants valid. No client may consider a grant valid that the log has ended, except
 // after an operator broke it without asking the holder. If a run's clocks are worse than the bound,
 // overlaps are counted but are not violations.
-var Validity = Oracle{"VALIDITY", "No two clients consider incompatible grants valid at the same instant, " +
+var Validity = Oracle{history.OracleExclusion, "No two clients consider incompatible grants valid at the same instant, " +
 	"and nobody considers a grant valid that is over.", checkValidity}
 
 // checkValidity looks for overlaps.

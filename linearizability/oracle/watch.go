@@ -11,7 +11,7 @@ import (
 // Watch checks that a watch yields the log's changes in order, without gaps or duplicates, from its
 // stated position on, and that it does not fall silent. If the history lacks log entries, the
 // watches of the run are compared with each other.
-var Watch = Oracle{"WATCH", "A watch yields every change that it is about once, " +
+var Watch = Oracle{history.OracleWatches, "A watch yields every change that it is about once, " +
 	"as the log has it and in the log's order, from where it begins, and goes on as long as it is wanted.", checkWatch}
 
 // checkWatch compares every watch with the log.

@@ -12,7 +12,7 @@ import (
 // everything that any client was told must follow from it. It takes one pass, and needs a history
 // with log entries and client requests.
 var Witness = Oracle{
-	"WIT", "Every answer follows from the committed log, " +
+	history.OracleReferenceModel, "Every answer follows from the committed log, " +
 		"which holds each request after it was sent and before it was answered, once in its effect; " +
 		"reads show the state at their place in the log, and all that was committed when they were asked; " +
 		"what failed for certain is not in the log; nobody speaks for a session without its secret.", checkWitness,

@@ -26,7 +26,7 @@ var endings = map[history.EndReason]audit.Action{
 	history.EndRevoked: audit.Revoked, history.EndWounded: audit.Revoked, history.EndBroken: audit.Broken,
 }
 
-// audits compares the audit log of each node with the cluster's log. AUDIT: an audit log has each change once, in
+// audits compares the audit log of each node with the cluster's log. The audit-log oracle: an audit log has each change once, in
 // order and as it happened, or says that it lacks it.
 type audits struct {
 	// due holds the changes that must be recorded, in order.
@@ -118,22 +118,23 @@ func (a *audits) behind(index uint64, n uint32) int {
 // checkComplete checks that a node's audit log has the first changes of due, as many as count.
 func (i *Checker) checkComplete(node string, count int) {
 	if next := i.audits.next[node]; next < count {
-		i.found("AUDIT", "NothingIsMissing", "the audit log of %s lacks %d changes and does not say so; the first is: %v",
+		i.found(history.OracleAuditLog, "NothingIsMissing", "the audit log of %s lacks %d changes and does not say so; the first is: %v",
 			node, count-next, i.audits.due[next].Change)
 		i.audits.next[node] = count
 	}
 }
 
 func (i *Checker) recordIsTrue(node string, r *audit.Record) {
-	i.checked("AUDIT")
+	i.checked(history.OracleAuditLog)
 	at := i.audits.behind(r.Index, r.N) - 1
 	if at < 0 || i.audits.due[at].Position != (history.Position{Index: r.Index, N: r.N}) {
-		i.found("AUDIT", "RecordsAreTrue", "%s records %s at %d.%d, where the log has no such change", node, r.Action, r.Index, r.N)
+		i.found(history.OracleAuditLog, "RecordsAreTrue",
+			"%s records %s at %d.%d, where the log has no such change", node, r.Action, r.Index, r.N)
 		return
 	}
 	d := i.audits.due[at]
 	if at < i.audits.next[node] {
-		i.found("AUDIT", "RecordsAreInOrder", "%s records a change again, or after later ones: %v", node, d.Change)
+		i.found(history.OracleAuditLog, "RecordsAreInOrder", "%s records a change again, or after later ones: %v", node, d.Change)
 		return
 	}
 	i.checkComplete(node, at)
@@ -148,6 +149,7 @@ func (i *Checker) recordIsTrue(node string, r *audit.Record) {
 	principal, known := i.audits.principals[d.Session]
 	if !called || r.Epoch != d.epoch || r.Path != d.Path || r.Session != d.Session || r.Token != d.Token ||
 		r.Previous != d.Previous || known && r.Principal != principal {
-		i.found("AUDIT", "RecordsAreTrue", "%s records %+v, but in epoch %d this happened to %q: %v", node, *r, d.epoch, principal, d.Change)
+		i.found(history.OracleAuditLog, "RecordsAreTrue",
+			"%s records %+v, but in epoch %d this happened to %q: %v", node, *r, d.epoch, principal, d.Change)
 	}
 }

@@ -58,7 +58,7 @@ func TestAuditCatches(t *testing.T) {
 			}
 			i.AuditedThrough("n1", 5)
 			report := i.Report()
-			assert.Positive(t, report.Checks["AUDIT"])
+			assert.Positive(t, report.Checks["audit-log"])
 			if c.says == "" {
 				assert.Empty(t, report.Findings)
 				return

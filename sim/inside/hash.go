@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"lockstep/engine"
+	"lockstep/linearizability/history"
 	"lockstep/nodes/splitbrain"
 )
 
@@ -28,7 +29,7 @@ type seenDigest struct {
 }
 
 // Applied compares the state of a node after it applied an entry with the states of the other nodes
-// at that index. HASH: replicas have equal states at equal indexes.
+// at that index. The replica-state oracle: replicas have equal states at equal indexes.
 func (i *Checker) Applied(node string, e *engine.Engine) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -54,8 +55,9 @@ func (i *Checker) Restored(node string, e *engine.Engine) {
 
 var noSplitBrainWithoutCause = newRule("NoSplitBrainWithoutCause")
 
-// SplitBrain records that a node reports a split brain, and whether a fault can explain it. Different states are a finding of HASH.
-// A disk that has forgotten its promises, or a second history, is one of RULES.
+// SplitBrain records that a node reports a split brain, and whether a fault can explain it.
+// Different states are a finding of the replica-state oracle. A disk that has forgotten its
+// promises, or a second history, is one of the protocol-rules oracle.
 func (i *Checker) SplitBrain(node string, f splitbrain.Finding, explained bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -64,7 +66,7 @@ func (i *Checker) SplitBrain(node string, f splitbrain.Finding, explained bool) 
 	}
 	i.hash.alarmed = !explained
 	if f.Kind == splitbrain.DivergedReplica {
-		i.found("HASH", string(noSplitBrainWithoutCause), "%s reports: %s", node, f.Detail)
+		i.found(history.OracleReplicaState, string(noSplitBrainWithoutCause), "%s reports: %s", node, f.Detail)
 		return
 	}
 	i.require(noSplitBrainWithoutCause, explained, "%s reports: %s", node, f.Detail)
@@ -78,18 +80,19 @@ func (i *Checker) replicasHaveEqualStates(node string, e *engine.Engine) {
 		i.hash.digests[moment{e.Epoch(), index}] = seenDigest{sum, node, at}
 		return
 	}
-	i.checked("HASH")
+	i.checked(history.OracleReplicaState)
 	if first.sum != sum {
-		i.found("HASH", rule, "at index %d the state of %s has digest %016x (log time %d), that of %s has %016x (log time %d)",
+		i.found(history.OracleReplicaState, rule,
+			"at index %d the state of %s has digest %016x (log time %d), that of %s has %016x (log time %d)",
 			index, node, sum, at, first.node, first.sum, first.time)
 	}
 }
 
 func (i *Checker) stateIsSound(node string, e *engine.Engine) {
 	const rule = "StateIsSound"
-	i.checked("HASH")
+	i.checked(history.OracleReplicaState)
 	if err := e.CheckInvariants(); err != nil {
-		i.found("HASH", rule, "the state of %s at index %d: %v", node, e.Index(), err)
+		i.found(history.OracleReplicaState, rule, "the state of %s at index %d: %v", node, e.Index(), err)
 	}
 }
 
@@ -97,17 +100,17 @@ func (i *Checker) stateIsSound(node string, e *engine.Engine) {
 func (i *Checker) snapshotIsTheState(node string, e *engine.Engine) {
 	const rule = "SnapshotIsTheState"
 	var image bytes.Buffer
-	i.checked("HASH")
+	i.checked(history.OracleReplicaState)
 	if err := e.View().WriteSnapshot(&image); err != nil {
-		i.found("HASH", rule, "the snapshot of %s at index %d cannot be written: %v", node, e.Index(), err)
+		i.found(history.OracleReplicaState, rule, "the snapshot of %s at index %d cannot be written: %v", node, e.Index(), err)
 		return
 	}
 	back, err := engine.Restore(&image, engine.Config{Epoch: e.Epoch(), Limits: e.Limits()})
 	switch {
 	case err != nil:
-		i.found("HASH", rule, "the snapshot of %s at index %d cannot be restored: %v", node, e.Index(), err)
+		i.found(history.OracleReplicaState, rule, "the snapshot of %s at index %d cannot be restored: %v", node, e.Index(), err)
 	case back.Digest() != e.Digest():
-		i.found("HASH", rule, "the snapshot of %s at index %d is restored with digest %016x instead of %016x",
+		i.found(history.OracleReplicaState, rule, "the snapshot of %s at index %d is restored with digest %016x instead of %016x",
 			node, e.Index(), back.Digest(), e.Digest())
 	}
 }

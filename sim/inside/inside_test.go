@@ -123,12 +123,12 @@ func TestRaftCatches(t *testing.T) {
 			c := newTrio(t)
 			test.happens(c)
 			require.Len(t, c.Report().Findings, 1)
-			assert.Contains(t, c.Report().Findings[0].String(), "RULES: "+test.rule+": ")
+			assert.Contains(t, c.Report().Findings[0].String(), "protocol-rules: "+test.rule+": ")
 
-			silent := newTrio(t, "RULES")
+			silent := newTrio(t, "protocol-rules")
 			test.happens(silent)
 			assert.Empty(t, silent.Report().Findings)
-			assert.Zero(t, silent.Report().Checks["RULES"])
+			assert.Zero(t, silent.Report().Checks["protocol-rules"])
 		})
 	}
 }
@@ -155,10 +155,11 @@ func TestEntryOfAnUnnoticedLeaderMayBeCopied(t *testing.T) {
 
 // A log whose configuration contains an unknown node belongs to another cluster.
 func TestOneCatches(t *testing.T) {
-	c := newTrio(t, "RULES")
+	c := newTrio(t, "protocol-rules")
 	c.store("n1", votersEntry(3, 2, "x1", "n1"))
 	require.Len(t, c.Report().Findings, 1)
-	assert.Equal(t, "ONE: LogsStayInTheirCluster: n1 stores a configuration with x1, at 3 of term 2, which is not a node of the cluster",
+	assert.Equal(t,
+		"single-history: LogsStayInTheirCluster: n1 stores a configuration with x1, at 3 of term 2, which is not a node of the cluster",
 		c.Report().Findings[0].String())
 }
 
@@ -183,10 +184,10 @@ func TestHashCatches(t *testing.T) {
 	r := i.Report()
 	require.Len(t, r.Findings, 2)
 	for _, f := range r.Findings {
-		assert.Equal(t, "HASH: ReplicasHaveEqualStates: ", f.String()[:strings.Index(f.String(), "at index 1 the state of")])
+		assert.Equal(t, "replica-state: ReplicasHaveEqualStates: ", f.String()[:strings.Index(f.String(), "at index 1 the state of")])
 		assert.Equal(t, uint64(7), f.After)
 	}
-	assert.Equal(t, uint64(4), r.Checks["HASH"], "three comparisons, and a look at what was restored")
+	assert.Equal(t, uint64(4), r.Checks["replica-state"], "three comparisons, and a look at what was restored")
 }
 
 // stoppedIn is a log whose process is paused while it reads an entry.

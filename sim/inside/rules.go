@@ -3,6 +3,7 @@ package inside
 import (
 	"slices"
 
+	"lockstep/linearizability/history"
 	"lockstep/sim/inside/serving"
 )
 
@@ -19,15 +20,15 @@ func newRule(name string) rule {
 	return rule(name)
 }
 
-// Rules returns the sorted names of all rules that the oracle RULES checks.
+// Rules returns the sorted names of all rules that the oracle protocol-rules checks.
 func Rules() []string { return slices.Sorted(slices.Values(slices.Concat(declared, serving.Rules()))) }
 
 // require counts a moment at which a rule applies, and records a finding unless the rule was kept. It returns kept. The caller holds mu.
 func (i *Checker) require(r rule, kept bool, format string, args ...any) bool {
-	i.checked("RULES")
+	i.checked(history.OracleProtocolRules)
 	i.report.Rules[string(r)]++
 	if !kept {
-		i.found("RULES", string(r), format, args...)
+		i.found(history.OracleProtocolRules, string(r), format, args...)
 	}
 	return kept
 }

@@ -12,7 +12,6 @@ import (
 	"lockstep/chaos/plan"
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/oracle"
-	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/program"
 )
 
@@ -40,7 +39,7 @@ type Finding = history.Finding
 
 // Program takes the place of the oracle's name in findings that come from no oracle: crashes, runs
 // whose repetition differs, and the reason why a run is vacuous.
-const Program = "PROGRAM"
+const Program = "simulator"
 
 // Judged is a run with its verdict.
 type Judged struct {
@@ -97,12 +96,12 @@ func Judge(log *history.Log, p plan.Plan, known program.RunResult, opts Options)
 	return j
 }
 
-// found adds an oracle's judgement. HASH and ONE have a second part, which watches the cluster from
+// found adds an oracle's judgement. replica-state and single-history have a second part, which watches the cluster from
 // inside.
 func (j *Judged) found(name string, more oracle.Judgement) {
 	for i := range more.Findings {
 		f := &more.Findings[i]
-		f.Oracle, f.Liveness = name, name == catalog.LIVE
+		f.Oracle, f.Liveness = name, name == history.OracleLiveness
 		if n := len(f.Seqs); n > 0 {
 			f.From, f.To = j.History.Lines[f.Seqs[0]-1].At, j.History.Lines[f.Seqs[n-1]-1].At
 		}
@@ -166,7 +165,8 @@ func (j *Judged) whyVacuous(small bool) string {
 		return "the run has recorded neither its log nor the requests of its clients"
 	case small:
 		return ""
-	case len(j.Plan.Workers) == 0 && (slices.Contains(idle, catalog.PORC) || slices.Contains(idle, catalog.WIT) && !onlyCalls):
+	case len(j.Plan.Workers) == 0 &&
+		(slices.Contains(idle, history.OracleLinearizability) || slices.Contains(idle, history.OracleReferenceModel) && !onlyCalls):
 		return strings.Join(idle, ", ") + " had nothing to judge"
 	case c.Grants == 0 && len(acquires) > 0:
 		return "no lock was granted, although the plan has acquires"

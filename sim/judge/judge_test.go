@@ -22,7 +22,6 @@ import (
 	"lockstep/linearizability/oracle"
 	"lockstep/sim/host"
 	"lockstep/sim/judge"
-	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/program"
 	"lockstep/sim/simtest"
 )
@@ -38,7 +37,7 @@ func TestThereIsOneWayToAVerdict(t *testing.T) {
 	}{
 		{"a grant", "step c1/w1 acquire keep=10ms\n", judge.Options{}, judge.OK},
 		{"nothing", "", judge.Options{AllowSmall: true}, judge.Vacuous},
-		{"nobody judges", "step c1/w1 acquire keep=10ms\n", judge.Options{AllowSmall: true, Silent: catalog.Oracles()}, judge.Vacuous},
+		{"nobody judges", "step c1/w1 acquire keep=10ms\n", judge.Options{AllowSmall: true, Silent: history.Oracles()}, judge.Vacuous},
 		{"an idle session", "step c1/w1 open\n", judge.Options{}, judge.OK},
 		{"no lock is granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", judge.Options{}, judge.Vacuous},
 		{"no lock need be granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", judge.Options{AllowSmall: true}, judge.OK},
@@ -122,7 +121,7 @@ func TestHistoryWithoutALog(t *testing.T) {
 	calls := only(history.KindCall, history.KindReturn)
 	j := stored(calls)
 	assert.Equal(t, judge.OK, j.Verdict, "%v", j.Findings)
-	assert.NotZero(t, j.Oracles[catalog.PORC].Checks)
+	assert.NotZero(t, j.Oracles[history.OracleLinearizability].Checks)
 
 	p, err := plan.Parse(short + "step c1/w1 open\n")
 	require.NoError(t, err)
@@ -359,7 +358,7 @@ func TestReportAsDocument(t *testing.T) {
 	assert.Equal(t, len(log.Lines), back.Run.Events)
 	assert.Equal(t, 42, back.Run.Operations)
 	require.Len(t, back.Oracles, len(oracle.All())-2,
-		"LIVE is not judged: the run was not followed to its end; RIGHTS neither: nobody set rights")
+		"liveness is not judged: the run was not followed to its end; permissions neither: nobody set rights")
 	for _, o := range back.Oracles {
 		assert.Equal(t, o.Outcome == "safety", len(o.Findings) > 0, o.Oracle)
 		assert.NotEmpty(t, o.Claim)

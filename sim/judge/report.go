@@ -9,7 +9,6 @@ import (
 
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/oracle"
-	"lockstep/sim/mutants/catalog"
 )
 
 // Report is the judgement on a history in serializable form.
@@ -50,10 +49,10 @@ type NotJudged struct {
 // notJudgedReasons explains, by oracle, why a history may contain nothing to check. This does not count
 // against the history.
 var notJudgedReasons = map[string]string{
-	catalog.HASH:   "no two nodes reported their state at the same log index",
-	catalog.LIVE:   "the run has no complete recovery phase",
-	catalog.RIGHTS: "no operator set an access control list",
-	catalog.STEADY: "no simulated cluster ran without faults for long enough",
+	history.OracleReplicaState: "no two nodes reported their state at the same log index",
+	history.OracleLiveness:     "the run has no complete recovery phase",
+	history.OraclePermissions:  "no operator set an access control list",
+	history.OracleStableLeader: "no simulated cluster ran without faults for long enough",
 }
 
 // Report returns the judgement in serializable form.
@@ -80,8 +79,8 @@ func (j *Judged) Report() Report {
 		r.Oracles = append(r.Oracles, a)
 		names[a.Outcome] = append(names[a.Outcome], a.Oracle)
 	}
-	r.NotJudged = append(r.NotJudged, NotJudged{catalog.RULES, "a history does not contain the messages and disks of the nodes"},
-		NotJudged{catalog.AUDIT, "a history does not contain the audit logs"})
+	r.NotJudged = append(r.NotJudged, NotJudged{history.OracleProtocolRules, "a history does not contain the messages and disks of the nodes"},
+		NotJudged{history.OracleAuditLog, "a history does not contain the audit logs"})
 	if broken := append(names[Safety], names[Liveness]...); len(broken) > 0 {
 		r.Because = append(r.Because, strings.Join(broken, ", ")+" found violations")
 	}
@@ -99,7 +98,7 @@ func (j *Judged) Report() Report {
 // width is the width of the text in columns. indent is the indentation below an oracle's name.
 const (
 	width  = 100
-	indent = 10
+	indent = 17
 )
 
 // WriteText writes the report as text. name identifies the history.

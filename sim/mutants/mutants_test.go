@@ -62,9 +62,9 @@ func TestHuntGoesOnUntilABugIsCaught(t *testing.T) {
 	play := catches(func(bug string, seed uint64) []string {
 		switch {
 		case bug == "retry-counts-again" && seed == 3, bug == "release-ignores-count" && seed == 1:
-			return []string{catalog.WIT}
+			return []string{history.OracleReferenceModel}
 		case bug == "readers-pass-writer":
-			return []string{catalog.RULES} // not the expected oracle
+			return []string{history.OracleProtocolRules} // not the expected oracle
 		}
 		return nil
 	}).play(1, 2, 3)
@@ -85,7 +85,7 @@ func TestHuntGoesOnUntilABugIsCaught(t *testing.T) {
 	assert.True(t, first.Caught)
 	assert.Equal(t, 1, first.Seeds)
 	assert.False(t, wrongOracle.Caught, "an oracle that is not to catch it shows nothing of those that are")
-	assert.Contains(t, wrongOracle.Line(), "SURVIVED (expected: WIT, LIVE, but found by RULES in seed 1")
+	assert.Contains(t, wrongOracle.Line(), "SURVIVED (expected: reference-model, liveness, but found by protocol-rules in seed 1")
 	assert.False(t, missed.Caught)
 	assert.Contains(t, missed.Line(), "SURVIVED")
 	assert.Equal(t, []string{"readers-pass-writer", "dead-waiters-stay"}, Report{Mutants: results}.Survivors())
@@ -118,9 +118,9 @@ func TestSeedThatFailsAnywayCatchesNothing(t *testing.T) {
 	play := catches(func(bug string, seed uint64) []string {
 		switch {
 		case bug == "retry-counts-again" && seed == 2:
-			return []string{catalog.LIVE, catalog.WIT}
+			return []string{history.OracleLiveness, history.OracleReferenceModel}
 		case seed < 3:
-			return []string{catalog.LIVE}
+			return []string{history.OracleLiveness}
 		}
 		return nil
 	}).play(1, 2, 3)
@@ -129,7 +129,7 @@ func TestSeedThatFailsAnywayCatchesNothing(t *testing.T) {
 	assert.True(t, results[0].Caught)
 	assert.Equal(t, []uint64{1}, results[0].Faulty)
 	assert.Equal(t, uint64(2), results[0].Seed)
-	assert.Equal(t, []string{catalog.WIT}, results[0].By, "LIVE finds the same without the bug")
+	assert.Equal(t, []string{history.OracleReferenceModel}, results[0].By, "liveness finds the same without the bug")
 }
 
 func TestHuntHasAnEnd(t *testing.T) {
@@ -155,10 +155,10 @@ func TestSwarmReportsTheCanary(t *testing.T) {
 		finds string
 		want  bool
 	}{
-		{"in the first swarm", 12, catalog.FENCE, true},
-		{"in a later swarm", 27, catalog.FENCE, true},
-		{"none", 99, catalog.FENCE, false},
-		{"another failure", 12, catalog.LIVE, false},
+		{"in the first swarm", 12, history.OracleFencing, true},
+		{"in a later swarm", 27, history.OracleFencing, true},
+		{"none", 99, history.OracleFencing, false},
+		{"another failure", 12, history.OracleLiveness, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			seeds := swarm.SeedsFrom(1, 30)

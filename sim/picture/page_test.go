@@ -71,7 +71,7 @@ func partition(t testing.TB) *judge.Judged {
 	text, err := os.ReadFile("testdata/summaries/two_holders_after_a_partition.txt")
 	require.NoError(t, err)
 	script, _, _ := strings.Cut(strings.TrimPrefix(string(text), "history\n"), "----")
-	j := judged(t, script, "VALIDITY", "/orders/1: c1 and c2 both consider it valid between events 36 and 38\nand more")
+	j := judged(t, script, "exclusion", "/orders/1: c1 and c2 both consider it valid between events 36 and 38\nand more")
 	p, err := plan.Parse("plan 2\nseed 7\nset ttl=4s\nclock c1 rate=+0.4%\nworker c1/w1\n" +
 		"step c1/w1 acquire path=/orders/1\nfault 1 at=2s for=6s client-cut-off client=c1\n")
 	require.NoError(t, err)
@@ -84,7 +84,7 @@ func TestPageTellsWhatWasFound(t *testing.T) {
 	require.Equal(t, "/orders/1: c1 and c2 both consider it valid between events 36 (5.502 s) and 38 (5.900 s)", textOf(d.all("h1")[0]))
 	head := textOf(d.all("header")[0])
 	for _, says := range []string{
-		"safety found by VALIDITY", oracle.Validity.Claim,
+		"safety found by exclusion", oracle.Validity.Claim,
 		"valid-until-told: The client considers a grant valid until the service reports its end.",
 		"bin/lockstep-sim run --plan shrunk.plan --with-mutant valid-until-told",
 	} {
@@ -172,7 +172,7 @@ func TestPageWithoutAFindingOrAHistory(t *testing.T) {
 	require.Equal(t, "Nothing was found.", textOf(draw(t, j).all("h1")[0]))
 	for _, log := range []*history.Log{nil, {}} {
 		d := draw(t, &judge.Judged{
-			Verdict: judge.Crash, History: log, Findings: []judge.Finding{{Oracle: "PROGRAM", Says: "panic: oh\n\ngoroutine 1"}},
+			Verdict: judge.Crash, History: log, Findings: []judge.Finding{{Oracle: "simulator", Says: "panic: oh\n\ngoroutine 1"}},
 		})
 		require.Equal(t, "panic: oh", textOf(d.all("h1")[0]))
 	}
@@ -226,7 +226,7 @@ func big(n int) *judge.Judged {
 	end := uint64(len(log.Lines))
 	return &judge.Judged{
 		Verdict: judge.Safety, History: &log,
-		Findings: []judge.Finding{{Oracle: "FENCE", Says: "something about /orders/3", Seqs: []uint64{end - 40, end - 30}}},
+		Findings: []judge.Finding{{Oracle: "fencing", Says: "something about /orders/3", Seqs: []uint64{end - 40, end - 30}}},
 	}
 }
 
@@ -280,10 +280,12 @@ func FuzzPage(f *testing.F) {
 			}
 			log.Lines = append(log.Lines, l)
 		}
-		for _, oracle := range []string{"VALIDITY", "LIVE", "WATCH", "HASH", "?"} {
+		for _, oracle := range []string{"exclusion", "liveness", "watches", "replica-state", "?"} {
 			j := &judge.Judged{
 				Verdict: judge.Safety, History: log,
-				Findings: []judge.Finding{{Oracle: oracle, Says: says, Seqs: []uint64{seq, 1, seq / 2}, After: seq / 3, Liveness: oracle == "LIVE"}},
+				Findings: []judge.Finding{{
+					Oracle: oracle, Says: says, Seqs: []uint64{seq, 1, seq / 2}, After: seq / 3, Liveness: oracle == "liveness",
+				}},
 			}
 			require.LessOrEqual(t, len(Summary(j)), maxLines)
 			require.NoError(t, Page(io.Discard, j))

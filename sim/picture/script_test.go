@@ -141,9 +141,9 @@ func judged(t testing.TB, script, oracle, says string) *judge.Judged {
 	log, marked, after := readScript(t, script)
 	j := &judge.Judged{
 		Verdict: judge.Safety, History: log,
-		Findings: []judge.Finding{{Oracle: oracle, Says: says, Seqs: marked, After: after, Liveness: oracle == "LIVE"}},
+		Findings: []judge.Finding{{Oracle: oracle, Says: says, Seqs: marked, After: after, Liveness: oracle == "liveness"}},
 	}
-	if oracle == "LIVE" {
+	if oracle == "liveness" {
 		j.Verdict = judge.Liveness
 	}
 	return j

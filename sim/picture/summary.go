@@ -189,7 +189,7 @@ func baseWeight(event fmt.Stringer, f judge.Finding) float64 {
 			return -1
 		}
 	case history.Role, history.Part:
-		if f.Oracle != "RULES" && f.Oracle != "ONE" { // the log is enough for the other oracles
+		if f.Oracle != history.OracleProtocolRules && f.Oracle != history.OracleSingleHistory { // the log is enough for the other oracles
 			return -1
 		}
 	case history.Session:

@@ -39,6 +39,6 @@ func TestNoFindingNoSummary(t *testing.T) {
 }
 
 func TestSummaryOfACrashWithoutHistory(t *testing.T) {
-	j := &judge.Judged{Verdict: judge.Crash, History: new(history.Log), Findings: []judge.Finding{{Oracle: "PROGRAM", Says: "panic: oh"}}}
+	j := &judge.Judged{Verdict: judge.Crash, History: new(history.Log), Findings: []judge.Finding{{Oracle: "simulator", Says: "panic: oh"}}}
 	require.Empty(t, Summary(j))
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"lockstep/internal/probe"
+	"lockstep/linearizability/history"
 	"lockstep/sim/judge"
-	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/swarm"
 )
 
@@ -97,10 +97,11 @@ func (p Plan) mismatch(j *judge.Judged) string {
 	return ""
 }
 
-// noticedByOthers runs the plan with the expected oracles disabled. It returns "" if the mutant then survives. RULES never
-// counts among the others: it sees the cause of most harm, but only in the simulator, and only if somebody has thought of the rule.
+// noticedByOthers runs the plan with the expected oracles disabled. It returns "" if the mutant
+// then survives. The protocol-rules oracle never counts among the others: it sees the cause of most
+// harm, but only in the simulator, and only if somebody has thought of the rule.
 func (p Plan) noticedByOthers(ctx context.Context, play swarm.Play, opts judge.Options) (string, error) {
-	opts.Silent = append([]string{catalog.RULES}, p.Oracles...)
+	opts.Silent = append([]string{history.OracleProtocolRules}, p.Oracles...)
 	j, err := play(ctx, p.Plan, opts)
 	if err != nil || j.Verdict == judge.OK {
 		return "", err

@@ -11,6 +11,7 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/internal/probe"
+	"lockstep/linearizability/history"
 	"lockstep/sim/judge"
 	"lockstep/sim/mutants/catalog"
 )
@@ -72,8 +73,8 @@ func Read(path string) ([]Plan, error) {
 //
 //	# mutant readers-pass-writer dead-waiters-stay
 //	# expect ok
-//	# mutant readers-pass-writer expect liveness LIVE
-//	# mutant watch-skips-event expect only WATCH
+//	# mutant readers-pass-writer expect liveness liveness
+//	# mutant watch-skips-event expect only watches
 //
 // "mutant" is followed by mutants, and "expect" by a verdict, by oracles that must have a finding,
 // or by both. "only" says that no other oracle notices the mutant.
@@ -129,7 +130,7 @@ func (p *Plan) read(words []string) error {
 			return fmt.Errorf("%w: both %v and %v", ErrExpectation, p.Verdict, verdicts[i])
 		case i >= 0:
 			p.Verdict = verdicts[i]
-		case slices.Contains(catalog.Oracles(), w):
+		case slices.Contains(history.Oracles(), w):
 			p.Oracles = append(p.Oracles, w)
 		default:
 			return fmt.Errorf("%w: %q is neither a verdict nor an oracle", ErrExpectation, w)

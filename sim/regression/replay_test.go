@@ -12,8 +12,8 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/internal/probe"
+	"lockstep/linearizability/history"
 	"lockstep/sim/judge"
-	"lockstep/sim/mutants/catalog"
 )
 
 const body = "plan 2\nseed 7\n"
@@ -24,11 +24,11 @@ func TestPlansSayWhatIsExpected(t *testing.T) {
 		want           Plan
 	}{
 		{"nothing is found", "# expect ok\n", Plan{Verdict: judge.OK}},
-		{"an oracle", "# mutant readers-pass-writer expect LIVE\n", Plan{
-			Mutants: []string{"readers-pass-writer"}, Oracles: []string{catalog.LIVE},
+		{"an oracle", "# mutant readers-pass-writer expect liveness\n", Plan{
+			Mutants: []string{"readers-pass-writer"}, Oracles: []string{history.OracleLiveness},
 		}},
-		{"a verdict and oracles", "# mutant readers-pass-writer dead-waiters-stay\n# expect liveness LIVE WIT\n", Plan{
-			Mutants: []string{"readers-pass-writer", "dead-waiters-stay"}, Verdict: judge.Liveness, Oracles: []string{catalog.LIVE, catalog.WIT},
+		{"a verdict and oracles", "# mutant readers-pass-writer dead-waiters-stay\n# expect liveness liveness reference-model\n", Plan{
+			Mutants: []string{"readers-pass-writer", "dead-waiters-stay"}, Verdict: judge.Liveness, Oracles: []string{history.OracleLiveness, history.OracleReferenceModel},
 		}},
 		{"a mark", "# expect ok\n# reaches engine: an owner acquired a lock that it already held\n", Plan{
 			Verdict: judge.OK, Marks: []string{"engine: an owner acquired a lock that it already held"},
@@ -49,7 +49,7 @@ func TestPlansSayWhatIsExpected(t *testing.T) {
 func TestUnclearExpectationsAreRefused(t *testing.T) {
 	for name, comments := range map[string]string{
 		"none": "", "only mutants": "# mutant readers-pass-writer\n",
-		"unknown bug": "# mutant M99 expect LIVE\n", "unknown word": "# expect trouble\n",
+		"unknown bug": "# mutant M99 expect liveness\n", "unknown word": "# expect trouble\n",
 		"two verdicts": "# expect ok\n# expect safety\n", "in passing": "# this does not expect ok\n",
 		"unknown mark":             "# expect ok\n# reaches the stars\n",
 		"failure without a mutant": "# expect crash\n", "mutant without a failure": "# mutant canary expect ok\n",
@@ -71,23 +71,24 @@ func TestMismatchDescribesTheDifference(t *testing.T) {
 		}
 		return j
 	}
-	ok, live := Plan{Verdict: judge.OK}, Plan{Oracles: []string{catalog.LIVE}}
+	ok, live := Plan{Verdict: judge.OK}, Plan{Oracles: []string{history.OracleLiveness}}
 	assert.Empty(t, ok.mismatch(found(judge.OK)))
-	assert.Contains(t, ok.mismatch(found(judge.Safety, catalog.WIT)), "safety instead of ok")
-	assert.Empty(t, live.mismatch(found(judge.Safety, catalog.WIT, catalog.LIVE)))
-	assert.Contains(t, live.mismatch(found(judge.Safety, catalog.WIT)), "LIVE found nothing, but WIT did")
-	assert.Contains(t, live.mismatch(found(judge.Undecided, catalog.LIVE)), "nothing was found: the verdict is undecided")
+	assert.Contains(t, ok.mismatch(found(judge.Safety, history.OracleReferenceModel)), "safety instead of ok")
+	assert.Empty(t, live.mismatch(found(judge.Safety, history.OracleReferenceModel, history.OracleLiveness)))
+	assert.Contains(t, live.mismatch(found(judge.Safety, history.OracleReferenceModel)), "liveness found nothing, but reference-model did")
+	assert.Contains(t, live.mismatch(found(judge.Undecided, history.OracleLiveness)), "nothing was found: the verdict is undecided")
 	assert.Equal(t, "nothing was found: the verdict is ok", live.mismatch(found(judge.OK)))
-	assert.Contains(t, Plan{Verdict: judge.Liveness, Oracles: live.Oracles}.mismatch(found(judge.Safety, catalog.LIVE)), "safety instead")
+	assert.Contains(t, Plan{Verdict: judge.Liveness, Oracles: live.Oracles}.mismatch(found(judge.Safety, history.OracleLiveness)), "safety instead")
 }
 
-// fakePlay runs a fake world. With a mutant, LIVE has a finding in every third schedule, and WIT in the first four.
-// The marks "a" and "b" are reached in the schedules 2 and 5, and schedule 6 has a real bug.
+// fakePlay runs a fake world. With a mutant, the liveness oracle has a finding in every third
+// schedule, and the reference-model oracle in the first four. The marks "a" and "b" are reached in
+// the schedules 2 and 5, and schedule 6 has a real bug.
 func fakePlay(_ context.Context, p plan.Plan, opts judge.Options) (*judge.Judged, error) {
 	j := &judge.Judged{Verdict: judge.OK}
 	mutated := len(opts.Mutants) > 0
 	for oracle, finds := range map[string]bool{
-		catalog.LIVE: mutated && p.Seed%3 == 0, catalog.WIT: mutated && p.Seed <= 4, catalog.HASH: !mutated && p.Seed == 6,
+		history.OracleLiveness: mutated && p.Seed%3 == 0, history.OracleReferenceModel: mutated && p.Seed <= 4, history.OracleReplicaState: !mutated && p.Seed == 6,
 	} {
 		if finds && !slices.Contains(opts.Silent, oracle) {
 			j.Verdict = judge.Safety
@@ -110,10 +111,10 @@ func TestClaimsGetABudget(t *testing.T) {
 		attempts int
 		problems []string
 	}{
-		"stops at the first catch":   {catches(catalog.LIVE, false), DefaultBudget(), 3, nil},
-		"no other oracle may notice": {catches(catalog.LIVE, true), DefaultBudget(), 6, nil},
-		"never caught":               {catches(catalog.WATCH, false), DefaultBudget(), 16, []string{"caught in 0 of 16"}},
-		"too rare to be admitted":    {catches(catalog.LIVE, false), AdmissionBudget(), 20, []string{"caught in 6 of 20 schedules, want 10"}},
+		"stops at the first catch":   {catches(history.OracleLiveness, false), DefaultBudget(), 3, nil},
+		"no other oracle may notice": {catches(history.OracleLiveness, true), DefaultBudget(), 6, nil},
+		"never caught":               {catches(history.OracleWatches, false), DefaultBudget(), 16, []string{"caught in 0 of 16"}},
+		"too rare to be admitted":    {catches(history.OracleLiveness, false), AdmissionBudget(), 20, []string{"caught in 6 of 20 schedules, want 10"}},
 		"marks in different runs":    {reaches("a", "b"), DefaultBudget(), 5, nil},
 		"all misses are listed":      {reaches("a", "b", "never"), Budget{1, 4}, 4, []string{`"b" was reached in 0`, `"never" was reached in 0`}},
 		"a bug is not retried":       {reaches("never"), DefaultBudget(), 6, []string{"safety instead of ok with --schedule 6"}},
@@ -148,7 +149,7 @@ func TestEveryOracleHasAPlanThatNeedsIt(t *testing.T) {
 		require.Len(t, p.Oracles, 1, p.Name)
 		needed = append(needed, p.Oracles[0])
 	}
-	assert.ElementsMatch(t, catalog.Oracles(), needed)
+	assert.ElementsMatch(t, history.Oracles(), needed)
 }
 
 func TestReadTakesPlansInOrder(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"lockstep/chaos/plan"
+	"lockstep/linearizability/history"
 	"lockstep/sim/inside"
-	"lockstep/sim/mutants/catalog"
 )
 
 // The minimum numbers of runs for which missing coverage counts as a failure. A kind of fault is
@@ -108,8 +108,8 @@ func (r *Report) idleRules() []string {
 
 // idleOracles returns the oracles that compared nothing although they were not switched off.
 func (r *Report) idleOracles(cfg Config) []string {
-	return slices.DeleteFunc(catalog.Oracles(), func(name string) bool {
-		return slices.Contains(cfg.Silent, name) || name == catalog.OWNER && r.federations == 0 ||
+	return slices.DeleteFunc(history.Oracles(), func(name string) bool {
+		return slices.Contains(cfg.Silent, name) || name == history.OraclePathOwnership && r.federations == 0 ||
 			slices.ContainsFunc(r.Oracles, func(o OracleTally) bool { return o.Oracle == name && o.Checks > 0 })
 	})
 }

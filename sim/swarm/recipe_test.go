@@ -24,8 +24,8 @@ func TestCommandReplaysTheRecipe(t *testing.T) {
 		{"a scene", Recipe{Limits: plan.Limits{Scene: plan.SceneLoad}}, "bin/lockstep-sim run --seed 7 --scene load"},
 		{
 			"mutants",
-			Recipe{Mutants: []string{"readers-pass-writer"}, Silent: []string{"LIVE", "WIT"}},
-			"bin/lockstep-sim run --seed 7 --silent LIVE,WIT --with-mutant readers-pass-writer",
+			Recipe{Mutants: []string{"readers-pass-writer"}, Silent: []string{"liveness", "reference-model"}},
+			"bin/lockstep-sim run --seed 7 --silent liveness,reference-model --with-mutant readers-pass-writer",
 		},
 		{
 			"quic, with a mutant",

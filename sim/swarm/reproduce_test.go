@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/chaos/plan"
+	"lockstep/linearizability/history"
 	"lockstep/sim/judge"
-	"lockstep/sim/mutants/catalog"
 )
 
 func crashes(p plan.Plan) bool {
@@ -41,7 +41,7 @@ func hunted(t *testing.T, fast, exact *world) (*Report, string, string) {
 func once(j *judge.Judged, play int) {
 	j.Digest = [32]byte{}
 	if play == 1 && crashes(j.Plan) {
-		fails(j, judge.Safety, catalog.WIT, "the log says otherwise")
+		fails(j, judge.Safety, history.OracleReferenceModel, "the log says otherwise")
 	}
 }
 
@@ -50,7 +50,7 @@ func once(j *judge.Judged, play int) {
 func TestFailureIsReproducedExactly(t *testing.T) {
 	exact := newWorld(func(j *judge.Judged, _ int) {
 		if crashes(j.Plan) && j.Plan.Seed%4 == 3 {
-			fails(j, judge.Safety, catalog.WIT, "the log says otherwise")
+			fails(j, judge.Safety, history.OracleReferenceModel, "the log says otherwise")
 		}
 	})
 	r, dir, out := hunted(t, newWorld(once), exact)
@@ -77,7 +77,7 @@ func TestFailureIsReproducedWithRetries(t *testing.T) {
 	fast := newWorld(func(j *judge.Judged, play int) {
 		j.Digest = [32]byte{}
 		if play%3 == 1 && crashes(j.Plan) {
-			fails(j, judge.Safety, catalog.WIT, "the log says otherwise")
+			fails(j, judge.Safety, history.OracleReferenceModel, "the log says otherwise")
 		}
 	})
 	r, _, out := hunted(t, fast, newWorld(nil))

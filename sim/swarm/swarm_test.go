@@ -27,7 +27,6 @@ import (
 	"lockstep/linearizability/oracle"
 	"lockstep/sim/inside"
 	"lockstep/sim/judge"
-	"lockstep/sim/mutants/catalog"
 )
 
 // world is a fake simulated world. The result of a plan depends on the plan alone, and playing
@@ -58,10 +57,10 @@ func (w *world) play(ctx context.Context, p plan.Plan, opts judge.Options) (*jud
 		Oracles: map[string]oracle.Judgement{},
 	}
 	j.Result.World.Virtual = time.Minute
-	for _, o := range catalog.Oracles() {
+	for _, o := range history.Oracles() {
 		j.Oracles[o] = oracle.Judgement{Checks: 7}
 	}
-	j.Oracles[catalog.WIT] = oracle.Judgement{Checks: 7, Took: 20 * time.Millisecond}
+	j.Oracles[history.OracleReferenceModel] = oracle.Judgement{Checks: 7, Took: 20 * time.Millisecond}
 	for _, m := range probe.AllCoverage() {
 		j.Result.Marks = append(j.Result.Marks, probe.Count{Mark: m.String(), Times: 3})
 	}
@@ -112,10 +111,11 @@ func TestEverySeedIsPlayedAndSomeTwice(t *testing.T) {
 	assert.Equal(t, 2, r.Twice)
 	assert.Equal(t, 20*100, r.Counts.Operations)
 	assert.Equal(t, 20*time.Minute, r.Virtual)
-	require.Len(t, r.Oracles, len(catalog.Oracles()))
-	wit := r.Oracles[slices.IndexFunc(r.Oracles, func(o OracleTally) bool { return o.Oracle == catalog.WIT })]
+	require.Len(t, r.Oracles, len(history.Oracles()))
+	wit := r.Oracles[slices.IndexFunc(r.Oracles, func(o OracleTally) bool { return o.Oracle == history.OracleReferenceModel })]
 	assert.Equal(t, OracleTally{
-		Oracle: catalog.WIT, Checks: 140, Took: 400 * time.Millisecond, Slowest: 20 * time.Millisecond, SlowestSeed: wit.SlowestSeed,
+		Oracle: history.OracleReferenceModel, Checks: 140, Took: 400 * time.Millisecond,
+		Slowest: 20 * time.Millisecond, SlowestSeed: wit.SlowestSeed,
 	}, wit)
 	require.Len(t, r.Marks, len(probe.AllCoverage()))
 	assert.Equal(t, MarkTally{r.Marks[0].Mark, 20, 60}, r.Marks[0])
@@ -164,9 +164,9 @@ func TestWorstRunSpeaksForTheSwarm(t *testing.T) {
 	w := newWorld(func(j *judge.Judged, _ int) {
 		switch {
 		case j.Plan.String() == (Recipe{}).Draw(3).String():
-			fails(j, judge.Liveness, catalog.LIVE, "nothing happened")
+			fails(j, judge.Liveness, history.OracleLiveness, "nothing happened")
 		case j.Plan.String() == (Recipe{}).Draw(5).String():
-			fails(j, judge.Safety, catalog.FENCE, "two have token 7")
+			fails(j, judge.Safety, history.OracleFencing, "two have token 7")
 		}
 	})
 	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 6)}, w)
@@ -177,7 +177,7 @@ func TestWorstRunSpeaksForTheSwarm(t *testing.T) {
 	var b strings.Builder
 	require.NoError(t, r.WriteTable(&b))
 	assert.Contains(t, b.String(), "FAILED SEED")
-	assert.Contains(t, b.String(), catalog.FENCE)
+	assert.Contains(t, b.String(), history.OracleFencing)
 }
 
 // A failure that needs one kind of fault and one setting is shrunk to exactly these.
@@ -188,7 +188,7 @@ func TestFailureIsShrunkAndWrittenDown(t *testing.T) {
 	}
 	w := newWorld(func(j *judge.Judged, _ int) {
 		if bad(j.Plan) {
-			fails(j, judge.Safety, catalog.VALIDITY, "two consider /a valid")
+			fails(j, judge.Safety, history.OracleExclusion, "two consider /a valid")
 		}
 	})
 	cfg := Config{
@@ -199,7 +199,7 @@ func TestFailureIsShrunkAndWrittenDown(t *testing.T) {
 	require.Len(t, r.Failed(), 3)
 	require.Len(t, r.Failures, 1, "failures of one class are looked into once")
 	f := r.Failures[0]
-	assert.Equal(t, Class{Verdict: judge.Safety, Oracle: catalog.VALIDITY}, f.Class)
+	assert.Equal(t, Class{Verdict: judge.Safety, Oracle: history.OracleExclusion}, f.Class)
 	assert.LessOrEqual(t, f.Left, 2)
 	assert.Greater(t, f.Decisions, f.Left)
 	assert.Equal(t, "bin/lockstep-sim run --seed 1 --kinds pause-leader,crash", f.Replay)
@@ -223,7 +223,7 @@ func TestWhatHasNoDigestIsWrittenDownAsItWas(t *testing.T) {
 	w := newWorld(func(j *judge.Judged, play int) {
 		j.Digest = [32]byte{}
 		if play == 1 && j.Plan.Seed == plan.Draw(2, plan.Limits{}).Seed {
-			fails(j, judge.Safety, catalog.WIT, "the log says otherwise")
+			fails(j, judge.Safety, history.OracleReferenceModel, "the log says otherwise")
 		}
 	})
 	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 3), Dir: dir, MaxShrunk: 2, ShrinkRuns: 5000}, w)
@@ -240,14 +240,15 @@ func TestWhatHasNoDigestIsWrittenDownAsItWas(t *testing.T) {
 func TestShrinkingKeepsTheClass(t *testing.T) {
 	w := newWorld(func(j *judge.Judged, _ int) {
 		if len(j.Plan.Faults) > 3 {
-			fails(j, judge.Safety, catalog.WIT, "wrong")
+			fails(j, judge.Safety, history.OracleReferenceModel, "wrong")
 			return
 		}
-		fails(j, judge.Liveness, catalog.LIVE, "stuck")
+		fails(j, judge.Liveness, history.OracleLiveness, "stuck")
 	})
 	p := Recipe{Limits: plan.Limits{Kinds: []string{"crash", "shape=split", "shape=isolate", "pause"}}}.Draw(1)
 	require.Greater(t, len(p.Faults), 3)
-	small := Shrink(t.Context(), w.play, p, Class{Verdict: judge.Safety, Oracle: catalog.WIT}, judge.Options{}, plan.Budget{Runs: 3000})
+	class := Class{Verdict: judge.Safety, Oracle: history.OracleReferenceModel}
+	small := Shrink(t.Context(), w.play, p, class, judge.Options{}, plan.Budget{Runs: 3000})
 	assert.Len(t, small.Faults, 4)
 }
 
@@ -268,7 +269,7 @@ func TestGates(t *testing.T) {
 		}
 	}
 	unmarked := func(j *judge.Judged, _ int) { j.Result.Marks[0].Times = 0 }
-	idle := func(j *judge.Judged, _ int) { delete(j.Oracles, catalog.WATCH) }
+	idle := func(j *judge.Judged, _ int) { delete(j.Oracles, history.OracleWatches) }
 	first := probe.AllCoverage()[0].String()
 	chance, coverage := Config{Gates: true}, Config{Coverage: true}
 	budget := Config{Coverage: true, MinRuns: 20}
@@ -286,7 +287,7 @@ func TestGates(t *testing.T) {
 		{"few grants", chance, 10, func(j *judge.Judged, _ int) { j.Counts.Grants = 2 }, "20 grants together"},
 		{"a mark that is never reached", chance, 320, unmarked, "1 marks were not reached in 320 runs: " + first}, // 20 are federations
 		{"few seeds miss marks", chance, 20, unmarked, ""},
-		{"an oracle that compares nothing", chance, 10, idle, "WATCH compared nothing in 10 runs"},
+		{"an oracle that compares nothing", chance, 10, idle, "watches compared nothing in 10 runs"},
 		{"everything is covered", budget, 2000, nil, ""},
 		{"the budget is spent", budget, 30, unmarked, "1 marks were not reached in 30 runs"},
 		{"a written plan reaches the mark", Config{Coverage: true, MinRuns: 20, OptionalMarks: []string{first}}, 2000, unmarked, ""},
@@ -296,8 +297,8 @@ func TestGates(t *testing.T) {
 			"a guest without marks", coverage, 60, func(j *judge.Judged, _ int) { j.Result.Marks = nil },
 			fmt.Sprintf("%d marks were not reached", len(probe.AllCoverage())),
 		},
-		{"an oracle is not covered", coverage, 60, idle, "WATCH compared nothing in 60 runs"},
-		{"an oracle is switched off", Config{Coverage: true, MinRuns: 20, Recipe: Recipe{Silent: []string{catalog.WATCH}}}, 2000, idle, ""},
+		{"an oracle is not covered", coverage, 60, idle, "watches compared nothing in 60 runs"},
+		{"a disabled oracle", Config{Coverage: true, MinRuns: 20, Recipe: Recipe{Silent: []string{history.OracleWatches}}}, 2000, idle, ""},
 		{
 			"no fault is possible", Config{Coverage: true, Recipe: Recipe{Limits: plan.Limits{Calm: true}}}, 2, nil, "no kind of fault was possible",
 		},

@@ -9,7 +9,7 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
-// log is what the monitors need to know of the committed log. It trusts the engine, which WIT checks.
+// log is what the monitors need to know of the committed log. It trusts the engine, which the reference-model oracle checks.
 type log struct {
 	// index is that of the last entry that some node has applied.
 	index    uint64

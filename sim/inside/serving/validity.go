@@ -99,7 +99,7 @@ func (t *tenant) renounce(a *attempt) {
 func (t *tenant) reliesOn(v history.Valid) {
 	g, now := t.log.grants[v.Token], t.now()
 	if g == nil {
-		return // WIT reports it
+		return // the reference-model oracle reports it
 	}
 	// The client may have made its statement before something else that it did at the same instant.
 	past := func(at instant) bool { return at != 0 && at < now }

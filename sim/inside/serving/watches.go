@@ -75,8 +75,8 @@ func (s *watchStream) reply(f *lockstepv1.WatchFrame) {
 	}
 }
 
-// advance checks that a watch skips nothing up to a position. sent says that it gets the event there. WATCH and RIGHTS judge watches
-// from which rights may hide events.
+// advance checks that a watch skips nothing up to a position. sent says that it gets the event
+// there. The watches and permissions oracles check watches from which rights may hide events.
 func (s *watchStream) advance(w *watch, to engine.Position, sent bool) {
 	changes := s.log.changes
 	i := sort.Search(len(changes), func(i int) bool { return changes[i].at.Compare(w.through) > 0 })

@@ -24,25 +24,8 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
-)
 
-// The oracles, as mutants name them.
-const (
-	PORC     = "PORC"
-	WIT      = "WIT"
-	HASH     = "HASH"
-	RULES    = "RULES"
-	VALIDITY = "VALIDITY"
-	HELD     = "HELD"
-	FENCE    = "FENCE"
-	TIME     = "TIME"
-	LIVE     = "LIVE"
-	WATCH    = "WATCH"
-	RIGHTS   = "RIGHTS"
-	ONE      = "ONE"
-	AUDIT    = "AUDIT"
-	STEADY   = "STEADY"
-	OWNER    = "OWNER"
+	"lockstep/linearizability/history"
 )
 
 // Canary is the mutant that acts in one run of a hundred: a swarm that reports it shows
@@ -51,11 +34,6 @@ const Canary = "canary"
 
 // ErrUnknown is returned for a name that no mutant has.
 var ErrUnknown = errors.New("unknown mutant")
-
-// Oracles returns the names of all oracles.
-func Oracles() []string {
-	return []string{PORC, WIT, HASH, RULES, VALIDITY, HELD, FENCE, TIME, LIVE, WATCH, RIGHTS, ONE, AUDIT, STEADY, OWNER}
-}
 
 // Mutant is a fault that can be switched on in a test build.
 type Mutant struct {
@@ -149,8 +127,8 @@ func parse(name, text string) (Mutant, error) {
 		}
 	}
 	for _, oracle := range m.Caught {
-		if !slices.Contains(Oracles(), oracle) {
-			return wrong("unknown oracle %q; want one of %v", oracle, Oracles())
+		if !slices.Contains(history.Oracles(), oracle) {
+			return wrong("unknown oracle %q; want one of %v", oracle, history.Oracles())
 		}
 	}
 	if m.Does == "" || m.Needs == "" || len(m.Caught) == 0 && m.Test == "" {

@@ -31,7 +31,7 @@ func TestFindNamesSimilarMutants(t *testing.T) {
 	require.ErrorContains(t, err, "mutants list")
 }
 
-const head = "It counts one too few.\nNeeds: anything\nCaught by: WIT\n\n"
+const head = "It counts one too few.\nNeeds: anything\nCaught by: reference-model\n\n"
 
 func TestWeavePutsTheChangedBodyBehindASwitch(t *testing.T) {
 	root, out := t.TempDir(), t.TempDir()
