@@ -30,6 +30,7 @@ func TestDevelopmentClusterAndEveryCommandOfTheReadme(t *testing.T) {
 	p := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: args})
 	harness.Eventually(t, "health", func() bool { return contains(p.Output(), "The cluster is healthy") })
 	assert.Less(t, time.Since(began), time.Minute+2*stalls.Stalled())
+	assert.NotContains(t, p.Output(), "level=INFO")
 	t.Logf("healthy after %v", time.Since(began))
 
 	written, err := os.ReadFile(filepath.Join(data, "client", "http"))

@@ -26,11 +26,14 @@ import (
 func devCommand(stdout io.Writer) *cobra.Command {
 	cfg := dev.Config{Ports: launch.DefaultPorts()}
 	level := settings.New().Flags.Lookup("log-level")
+	// At the info level, startup messages would bury the banner.
+	level.DefValue = "warn"
+	_ = level.Value.Set(level.DefValue) // a valid level
 	cmd := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a whole cluster on this machine",
 		Long: `Starts a cluster of real node processes on loopback, with mutual TLS and disks, and keeps
-it running until Ctrl-C.
+it running until Ctrl-C. The nodes log only warnings and errors; --log-level info shows more.
 
 The first start creates everything below the data directory: certificates, a configuration for
 each node, and the endpoints and certificates for clients in DIR/client. If the default ports are

@@ -67,7 +67,7 @@ export class Rig {
     const rig = new Rig();
     try {
       rig.dev = rig.start("lockstepd", "dev", ...flags);
-      rig.url = await rig.dev.printed(/The page is at (\S+)/);
+      rig.url = await rig.dev.printed(/The web UI is at (\S+)/);
       rig.browser = await chromium.launch({
         executablePath: String(execSync("command -v chromium || command -v chromium-browser || command -v google-chrome")).trim(),
         args: ["--host-resolver-rules=MAP *.example 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],

@@ -251,7 +251,7 @@ func (c *cluster) announce(ctx context.Context) {
 			return
 		case !told && time.Since(began) > healthTimeout:
 			told = true
-			c.say("The cluster is not healthy after %v: %d of %d nodes answer, the leader is %q. See the nodes' log lines above.",
+			c.say("The cluster is not healthy after %v: %d of %d nodes respond, the leader is %q. Use --log-level info to see why.",
 				healthTimeout, health.Answering, len(c.plan.Members), health.Leader)
 		}
 	}
@@ -298,7 +298,7 @@ func (c *cluster) banner(h Health, took time.Duration) string {
 	}
 	b.WriteString(c.tryRedis(lockstep, where))
 	if c.api != "" {
-		fmt.Fprintf(&b, "The page is at %s/ and has something to show while this runs:\n  %s demo%s\n", c.api, lockstep, where)
+		fmt.Fprintf(&b, "The web UI is at %s/ and this generates traffic for it:\n  %s demo%s\n", c.api, lockstep, where)
 	}
 	return b.String() + c.tryRoutes(lockstep, where) + "Ctrl-C stops the cluster.\n"
 }
