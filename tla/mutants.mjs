@@ -11,11 +11,7 @@ import { here } from './specs.mjs';
 import { record } from './record.mjs';
 
 // `lockstep-sim mutants list` describes each mutant.
-const mutants = [
-  'release-ignores-count', 'readers-pass-writer', 'old-deadlines-after-election', 'dead-waiters-stay',
-  'next-waiter-not-granted', 'floor-without-readers', 'hold-end-without-lock-delay', 'conversion-keeps-token',
-  'old-secret-accepted', 'leases-early-after-election',
-];
+const mutants = ['readers-pass-writer', 'floor-without-readers', 'old-deadlines-after-election', 'leases-early-after-election'];
 
 const attempts = 16;
 

@@ -34,11 +34,8 @@ type Limits struct {
 	MaxClients, MaxRate int
 	// NoDirected omits the directed plans, and the mild faults at the end.
 	NoDirected bool
-	// Leases says whether a mixed scene has leases, keys, HTTP sessions and shared handles; Unchanged leaves that to the seed.
-	Leases Switch
-	// Habits are the usage patterns that workers of a mixed scene must have, with hardly any
-	// others; nil means random ones.
-	Habits []string
+	// AllAPIs always adds leases, keys, HTTP sessions and shared handles to a mixed scene.
+	AllAPIs bool
 }
 
 // Scene is the subject of a run.
@@ -149,6 +146,7 @@ func (d *drawing) mixed() {
 	d.plan.Settings.NearestReads = random.Mix(d.seed^hash("nearest-reads"))%5 == 0
 	d.plan.Settings.HangUp = random.Mix(d.seed^hash("hang-up"))%3 == 0
 	d.serving(random.New(d.seed, random.DrawWorkload, 20))
+	d.addProfile(random.New(d.seed, random.DrawWorkload, 30))
 	d.clocks(random.New(d.seed, random.DrawClocks, 0))
 }
 

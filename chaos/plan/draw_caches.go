@@ -18,7 +18,7 @@ const (
 // caches adds readers of both caches to a plan that writes values, and a writer that takes the lock of the guards.
 func (d *drawing) caches(r *rand.Rand) {
 	writes := Actions[*Write](d.plan)
-	if len(writes) == 0 || d.limits.Leases == Off {
+	if len(writes) == 0 {
 		return
 	}
 	clients := d.plan.Clients()

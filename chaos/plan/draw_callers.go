@@ -25,7 +25,7 @@ func (d *drawing) addWorker(r *rand.Rand, w Worker, think time.Duration, step fu
 
 // httpSessions adds workers whose sessions use the HTTP API. They compete with each other, and for the locks of the others.
 func (d *drawing) httpSessions(r *rand.Rand) {
-	if d.limits.Leases == Off || d.limits.Leases == Unchanged && !random.OneIn(r, httpSessionsOneIn) {
+	if !d.limits.AllAPIs && !random.OneIn(r, httpSessionsOneIn) {
 		return
 	}
 	_, locks := d.plan.KeysAndLocks()
@@ -49,7 +49,7 @@ func (d *drawing) httpSessions(r *rand.Rand) {
 
 // programs adds workers that send drawn commands to the Redis ports, and one that wants their locks through the Go client.
 func (d *drawing) programs(r *rand.Rand) {
-	if d.limits.Leases == Off || d.limits.Leases == Unchanged && !random.OneIn(r, programsOneIn) {
+	if !d.limits.AllAPIs && !random.OneIn(r, programsOneIn) {
 		return
 	}
 	clients := d.plan.Clients()
@@ -72,7 +72,7 @@ func (d *drawing) programs(r *rand.Rand) {
 
 // handles adds goroutines that share a handle, an owner with many locks, and calls after a release.
 func (d *drawing) handles(r *rand.Rand) {
-	if d.limits.Leases == Off || d.limits.Leases == Unchanged && !random.OneIn(r, handlesOneIn) {
+	if !d.limits.AllAPIs && !random.OneIn(r, handlesOneIn) {
 		return
 	}
 	for _, a := range Actions[*Acquire](d.plan) {
@@ -105,5 +105,5 @@ func (d *drawing) handles(r *rand.Rand) {
 
 // tour draws Settings.Tour. A plan with keys always has one, because pollers leave state at the leader.
 func (d *drawing) tour(r *rand.Rand) {
-	d.plan.Settings.Tour = d.limits.Leases != Off && (len(Actions[*Keys](d.plan)) > 0 || random.OneIn(r, tourOneIn))
+	d.plan.Settings.Tour = len(Actions[*Keys](d.plan)) > 0 || random.OneIn(r, tourOneIn)
 }

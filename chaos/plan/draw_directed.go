@@ -28,7 +28,7 @@ const (
 
 // allowExtras reports whether a plan may get workers and faults that do not heed the limits.
 func (l Limits) allowExtras() bool {
-	narrow := l.Calm || len(l.Kinds) > 0 || len(l.Habits) > 0 || l.MaxClients > 0 || l.MaxRate > 0
+	narrow := l.Calm || len(l.Kinds) > 0 || l.MaxClients > 0 || l.MaxRate > 0
 	return !l.NoDirected && !narrow && l.Scene == SceneMixed && l.Can.Has(directedNeed)
 }
 
@@ -53,10 +53,6 @@ func must[T any](value T, err error) T {
 	}
 	return value
 }
-
-// Directed returns the directed plan with that name as a separate plan. It panics if there is no
-// such plan.
-func Directed(name string) Plan { return must(Parse(directedText(name + ".plan"))) }
 
 // add merges a plan's text into the drawn plan. The text's settings win, except over forced ones.
 // Its workers and faults are added to the drawn ones, and the drawn duration applies.

@@ -16,7 +16,7 @@ const (
 
 // keys adds workers that speak to the Redis ports, and one that wants their locks through the Go client.
 func (d *drawing) keys(r *rand.Rand) {
-	if d.limits.Leases == Off || d.limits.Leases == Unchanged && !random.OneIn(r, keyedOneIn) {
+	if !d.limits.AllAPIs && !random.OneIn(r, keyedOneIn) {
 		return
 	}
 	clients := d.plan.Clients()

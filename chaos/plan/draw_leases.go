@@ -18,7 +18,7 @@ const (
 
 // leases adds workers that take leases of the locks for which the sessions compete. Every other one uses HTTP.
 func (d *drawing) leases(r *rand.Rand) {
-	if d.limits.Leases == Off || d.limits.Leases == Unchanged && !random.OneIn(r, leasedOneIn) {
+	if !d.limits.AllAPIs && !random.OneIn(r, leasedOneIn) {
 		return
 	}
 	locks := []LockRequest{{Path: "/leased", Mode: Exclusive}}

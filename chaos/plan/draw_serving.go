@@ -25,8 +25,7 @@ func (d *drawing) serving(r *rand.Rand) {
 
 // allowMoreWorkers reports whether the limits leave the workload to the seed.
 func (l Limits) allowMoreWorkers() bool {
-	narrow := l.Leases == Off || len(l.Habits) > 0 || l.MaxRate > 0
-	return !narrow && l.Scene == SceneMixed && l.Can.Has(directedNeed)
+	return l.MaxRate == 0 && l.Scene == SceneMixed && l.Can.Has(directedNeed)
 }
 
 // loneClient adds a client that only reads, and cuts it off twice. In a busy client, other calls repair much that an outage has broken.

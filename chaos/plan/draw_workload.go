@@ -2,7 +2,6 @@ package plan
 
 import (
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"time"
 
@@ -79,11 +78,7 @@ func (d *drawing) workload(r *rand.Rand) {
 	// Swarm testing: leave out some habits altogether.
 	var present []weighted[habit]
 	for _, h := range habits {
-		if slices.Contains(d.limits.Habits, h.name) {
-			present = append(present, weighted[habit]{4 * h.weight, h})
-			continue
-		}
-		if r.IntN(3) == 0 && (len(d.limits.Habits) == 0 || r.IntN(3) == 0) || len(present) == 0 && h.name == habits[0].name {
+		if r.IntN(3) == 0 || len(present) == 0 && h.name == habits[0].name {
 			present = append(present, weighted[habit]{h.weight, h})
 		}
 	}

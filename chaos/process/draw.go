@@ -41,7 +41,7 @@ func Draw(seed uint64, duration time.Duration) plan.Plan {
 	kinds = append(kinds, others[:min(some, len(others))]...)
 	limits := plan.Limits{
 		Duration: duration, Can: Can, Transport: plan.Auto, Kinds: kinds,
-		MaxClients: maxClients, MaxRate: maxRate, Leases: plan.On,
+		MaxClients: maxClients, MaxRate: maxRate, AllAPIs: true,
 	}
 	for {
 		p := plan.Draw(seed, limits)

@@ -120,9 +120,9 @@ func (r *chaosRun) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	daemon, err := findProgram(r.lockstepd, filepath.Join("chaos", "lockstepd"))
+	daemon, err := r.app.findProgram(r.lockstepd, filepath.Join("chaos", "lockstepd"))
 	if err != nil {
-		return fmt.Errorf("%w: build it with `make chaos`, or name it with --lockstepd", err)
+		return fmt.Errorf("%w: build it with `make chaos` (`make mutants-chaos` for mutants), or name it with --lockstepd", err)
 	}
 	dir, err := os.MkdirTemp("", "lockstep-chaos-*")
 	if err != nil {

@@ -10,8 +10,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"lockstep/sim/simtest"
 )
 
 // storedHistory is a history without violations.
@@ -107,26 +105,4 @@ func TestCheckCompletesFiles(t *testing.T) {
 	var out, errs bytes.Buffer
 	require.Zero(t, run([]string{"__complete", "check", ""}, &out, &errs), errs.String())
 	assert.True(t, strings.HasPrefix(out.String(), "jsonl\n"), out.String())
-}
-
-// Checking a stored history gives the same verdict as the run that stored it.
-func TestCheckAgreesWithTheRun(t *testing.T) {
-	guest := simtest.Guest(t)
-	for _, c := range []struct {
-		name, plant string
-		code        int
-	}{{"right", "", 0}, {"wrong", "valid-until-told", 10}} {
-		t.Run(c.name, func(t *testing.T) {
-			file := filepath.Join(t.TempDir(), "run.jsonl")
-			args := []string{
-				"run", "--guest", guest, "--plan", "../../sim/testdata/oracles/exclusion.plan",
-				"--with-mutant", c.plant, "--history", file, "--no-shrink", "--once",
-			}
-			var out, errs bytes.Buffer
-			require.Equal(t, c.code, run(args, &out, &errs), errs.String())
-			out.Reset()
-			require.Equal(t, c.code, run([]string{"check", file}, &out, &errs), "%s%s", out.String(), errs.String())
-			assert.Equal(t, c.code != 0, strings.Contains(out.String(), "exclusion        SAFETY"))
-		})
-	}
 }

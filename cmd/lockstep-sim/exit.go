@@ -66,7 +66,7 @@ func report(w io.Writer, err error) int {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, errNoGuest):
 		return exitMissing
 	case errors.Is(err, plan.ErrInvalid), errors.Is(err, swarm.ErrConfig),
-		errors.Is(err, regression.ErrExpectation), errors.As(err, &damage):
+		errors.Is(err, regression.ErrUnknownMark), errors.As(err, &damage):
 		return exitUsage
 	}
 	return exitFailure

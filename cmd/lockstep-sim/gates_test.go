@@ -6,11 +6,9 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
@@ -18,11 +16,8 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/internal/render"
-	"lockstep/linearizability/history"
 	"lockstep/sim/host"
 	"lockstep/sim/judge"
-	"lockstep/sim/mutants"
-	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/simtest"
 	"lockstep/sim/swarm"
 )
@@ -34,9 +29,6 @@ const (
 	quiet = "plan 2\nseed 7\nset duration=1s\n"
 	once  = quiet + "step c1/w1 acquire keep=10ms\n"
 	again = quiet + "worker c1/w1\nstep c1/w1 acquire again=1 keep=10ms\n"
-	// taken is a plan in which release-ignores-count frees a lock that its owner still holds, in every schedule.
-	taken = "plan 2\nseed 5\nset duration=1s\n" +
-		"step c1/w1 acquire path=/orders/1 again=1 keep=300ms act=50ms\nstep c2/w1 think=100ms acquire path=/orders/1 keep=300ms act=50ms\n"
 )
 
 // gated runs a command with the guest. It returns the exit code and the whole output.
@@ -69,46 +61,27 @@ func TestRunInWhichNothingHappensIsVacuous(t *testing.T) {
 	assert.Contains(t, last(says), "verdict=vacuous")
 }
 
-// With a single step, no search for a linearization can finish, and all other oracles are disabled.
-func TestRunThatNobodyCanDecideFails(t *testing.T) {
-	others := slices.DeleteFunc(history.Oracles(), func(o string) bool { return o == history.OracleLinearizability })
-	code, says := gated(t, "run", "--once", "--no-shrink", "--steps", "1", "--with-mutant", "release-ignores-count",
-		"--silent", strings.Join(others, ","),
-		"--plan", file(t, t.TempDir(), "taken.plan", taken))
-	assert.Equal(t, 15, code, says)
-	assert.Contains(t, says, "could not be decided in 1 steps")
-	assert.Contains(t, last(says), "verdict=undecided")
-}
-
 func TestPlansThatMissTheirExpectationsFail(t *testing.T) {
 	dir := t.TempDir()
 	const unreached = "engine: an ended session had more grants and waiters than one entry may free"
 	for name, text := range map[string]string{
-		"right":    "# expect ok\n# reaches engine: an owner acquired a lock that it already held\n" + again,
-		"mark":     "# expect ok\n# reaches " + unreached + "\n" + once,
-		"quiet":    "# expect ok\n" + quiet,
-		"verdict":  "# mutant release-ignores-count expect liveness\n" + once,
-		"silence":  "# mutant release-ignores-count expect reference-model\n" + once,
-		"oracle":   "# mutant release-ignores-count expect watches\n" + taken,
-		"needless": "# mutant token-counter-per-lock expect only fencing\n" + once + "step c1/w1 think=50ms acquire keep=10ms\n",
+		"right": "# reaches engine: an owner acquired a lock that it already held\n" + again,
+		"mark":  "# reaches " + unreached + "\n" + once,
+		"quiet": quiet,
 	} {
 		file(t, dir, name+".plan", text+"set voters=1\n")
 	}
 	code, says := gated(t, "plans", dir)
 	assert.Equal(t, exitFailure, code, says)
 	assert.Contains(t, says, "quiet.plan: the verdict is vacuous instead of ok")
-	assert.Contains(t, says, "1 of 7 plans")
+	assert.Contains(t, says, "1 of 3 plans")
 
 	code, says = gated(t, "plans", "--claims", dir)
 	assert.Equal(t, exitFailure, code, says)
 	for _, want := range []string{
 		`ok .*right.plan`,
 		`mark.plan: "` + unreached + `" was reached in 0 of 16 schedules`,
-		`verdict.plan: .* the verdict is ok instead of liveness`,
-		`silence.plan: .* nothing was found: the verdict is ok`,
-		`oracle.plan: .* watches found nothing, but `,
-		`needless.plan: .* fencing is not needed`,
-		`5 of 6 plans`,
+		`1 of 2 plans`,
 	} {
 		assert.Regexp(t, want, says)
 	}
@@ -207,41 +180,4 @@ func (c *cut) Write(p []byte) (int, error) {
 	}
 	c.over = c.over || found
 	return len(p), nil
-}
-
-// TestBugsThatLiveFail hunts release-ignores-count in a plan that shows it.
-func TestBugsThatLiveFail(t *testing.T) {
-	bug := slices.DeleteFunc(catalog.All(), func(d catalog.Mutant) bool { return d.Name != "release-ignores-count" })
-	cfg, h := mutants.Config{Mutants: bug, Seeds: []uint64{1}, Workers: 1}, simtest.Host(t)
-	playing := func(text string, change func(o *judge.Options)) swarm.Play {
-		return func(ctx context.Context, drawn plan.Plan, opts judge.Options) (*judge.Judged, error) {
-			change(&opts)
-			p := parsed(t, text)
-			p.Seed = drawn.Seed // the seed determines whether the canary acts
-			return judge.Play(ctx, h, p, opts)
-		}
-	}
-	same := func(*judge.Options) {}
-	hunted := func(play swarm.Play) error {
-		results, err := mutants.Hunt(t.Context(), cfg, play, func(mutants.Trial) {})
-		require.NoError(t, err)
-		return verdictOf(mutants.Report{Mutants: results})
-	}
-	require.NoError(t, hunted(playing(taken, same)))
-	lives := func(err error) {
-		t.Helper()
-		var errs bytes.Buffer
-		assert.Equal(t, exitFailure, report(&errs, err))
-		assert.Contains(t, errs.String(), "not caught: release-ignores-count")
-	}
-	lives(hunted(playing(once, same)))
-	lives(hunted(playing(taken, func(o *judge.Options) {
-		o.Steps, o.Silent = 1, slices.DeleteFunc(history.Oracles(), func(o string) bool { return o == history.OracleLinearizability })
-	})))
-
-	// The canary acts in one run of a hundred, and only if a lock is granted twice.
-	var errs bytes.Buffer
-	canary, err := mutants.Canary(t.Context(), cfg, swarm.Deps{Play: playing(once, same), Now: time.Now, Out: io.Discard})
-	require.NoError(t, err)
-	assert.Equal(t, exitFailure, report(&errs, verdictOf(mutants.Report{Canary: &canary})))
 }

@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
+	"time"
 
 	"lockstep/chaos/plan"
 	"lockstep/sim/host"
@@ -25,11 +27,14 @@ var errNoGuest = errors.New("the guest program is missing")
 
 // findProgram returns path or, if that is empty, the path of a file in the directory of this program. It returns an error if
 // there is no such file.
-func findProgram(path, file string) (string, error) {
+func (a *app) findProgram(path, file string) (string, error) {
 	if path == "" {
 		self, err := os.Executable()
 		if err != nil {
 			return "", err
+		}
+		if a.needsMutants {
+			file = filepath.Join("mutants", file)
 		}
 		path = filepath.Join(filepath.Dir(self), file)
 	}
@@ -39,15 +44,40 @@ func findProgram(path, file string) (string, error) {
 
 // host returns a host for the guest program. It compiles the guest unless the cache has it.
 func (a *app) host(ctx context.Context) (*host.Host, error) {
-	path, err := findProgram(cmp.Or(a.guest, os.Getenv(guestVariable)), guestFile)
+	path, err := a.findProgram(cmp.Or(a.guest, os.Getenv(guestVariable)), guestFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: %s; run `make guest`, or name it with --guest or %s", errNoGuest, path, guestVariable)
+		target := "guest"
+		if a.needsMutants {
+			target = "mutant-guest"
+		}
+		return nil, fmt.Errorf("%w: %s; run `make %s`, or name it with --guest or %s", errNoGuest, path, target, guestVariable)
 	}
 	code, unread := os.ReadFile(path)
 	if err := cmp.Or(err, unread); err != nil {
 		return nil, err
 	}
+	defer a.reportCompiling()()
 	return host.New(ctx, code, cmp.Or(a.cache, os.Getenv(cacheVariable), host.CacheDir()))
+}
+
+// reportCompiling prints progress until stop is called. Loading a cached guest is too quick to be reported.
+func (a *app) reportCompiling() (stop func()) {
+	start, done := time.Now(), make(chan struct{})
+	var reporter sync.WaitGroup
+	reporter.Go(func() {
+		for wait := 5 * time.Second; ; wait = 20 * time.Second {
+			select {
+			case <-done:
+				return
+			case <-time.After(wait):
+				fmt.Fprintf(a.stderr, "Compiling WebAssembly to machine code, once per build (%.0fs)\n", time.Since(start).Seconds())
+			}
+		}
+	})
+	return func() {
+		close(done)
+		reporter.Wait()
+	}
 }
 
 // withRunner calls do with a function that runs plans: natively with --native, else in the guest.

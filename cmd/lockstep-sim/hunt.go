@@ -12,12 +12,8 @@ import (
 	"lockstep/sim/swarm"
 )
 
-const (
-	// maxClasses bounds how many classes of failures a hunt shrinks.
-	maxClasses = 10
-	// maxHunted bounds the seeds of a hunt. The time limit ends a hunt long before.
-	maxHunted = 1 << 20
-)
+// maxHunted limits the seeds of a hunt. The time limit ends a hunt long before.
+const maxHunted = 1 << 20
 
 func (a *app) huntCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -31,7 +27,7 @@ reproduces each failure in the guest, where a seed determines the run, and shrin
 Each failure gets a directory below --out, with a plan that can serve as a regression test: copy
 it to sim/testdata/plans, and ` + "`make plans`" + ` fails until the bug is fixed.
 
-If you interrupt the hunt, it prints its table.`,
+If you interrupt the hunt, it prints its summary.`,
 		Example: `  lockstep-sim hunt --time 1h
   lockstep-sim hunt --time 10m --seeds-of "second hunt"`,
 		Args: noArguments,
@@ -43,6 +39,9 @@ If you interrupt the hunt, it prints its table.`,
 	cmd.Flags().StringVar(&of, "seeds-of", "", "derive the seeds from this string (default: random seeds)")
 	cmd.Flags().StringSliceVar(&cfg.Mutants, "with-mutant", nil,
 		"switch on these mutants, to see how failures are handled; lockstep-sim mutants list shows them")
+	cmd.Flags().BoolVar(&a.details, "details", false, detailsHelp)
+	cmd.Flags().IntVar(&cfg.MaxShrunk, "max-shrunk", 1, "how many kinds of failure to reproduce and shrink; the rest are saved unshrunk")
+	cfg.ShrinkFor = 3 * time.Minute
 	failureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if cfg.TimeLimit < time.Second {
@@ -56,7 +55,7 @@ If you interrupt the hunt, it prints its table.`,
 		}
 		cfg.Workers = a.workers
 		cfg.RepeatEvery = 0
-		cfg.MaxShrunk = maxClasses
+		cfg.Gates = false // coverage depends on the time limit, so it is reported but not required
 		cfg.Brief = true
 		cfg.Balance = true
 		of = cmp.Or(of, rand.Text())

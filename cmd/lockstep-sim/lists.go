@@ -65,17 +65,12 @@ sentence, and "needs" is what a target must be able to do.`,
 
 func (a *app) catalogCommand() *cobra.Command {
 	return a.list("mutants list", "List the mutants",
-		`Lists the mutants: faults that are compiled into test programs only, and act when
---with-mutant names them. CAUGHT BY lists the oracles of which at least one must find the
-mutant. Random runs hardly ever bring a few of them about; a test catches those.`,
+		`Lists the mutants, which are deliberate bugs, with the rule or oracle that must catch each one.
+To try one, run "make mutant-guest" and pass its name to --with-mutant.`,
 		func(w io.Writer) {
 			fmt.Fprintln(w, "MUTANT\tCAUGHT BY\tDOES")
 			for _, m := range catalog.All() {
-				by := strings.Join(m.Caught, " ")
-				if m.Test != "" {
-					by = "a test"
-				}
-				fmt.Fprintf(w, "%s\t%s\t%s\n", m.Name, by, m.Does)
+				fmt.Fprintf(w, "%s\t%s\t%s\n", m.Name, m.Check, m.Does)
 			}
 		}, catalog.All())
 }

@@ -2,11 +2,8 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"fmt"
-	"io"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,59 +19,45 @@ func (a *app) mutantsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "mutants",
 		Short: "Check that the oracles catch every mutant",
-		Long: `A mutant is a deliberate bug in the simulated program. For each mutant the command tries seeds,
-with workloads and faults in which the mutant can act, until an oracle catches it. After that a
-swarm must report the canary, a mutant that acts in one run of a hundred.
+		Long: `A mutant is a deliberate bug. Each protocol rule and oracle has one that it must catch. This
+command enables the mutants in stored plans and random runs until all of them are caught.
 
-` + "`lockstep-sim mutants list`" + ` says what each mutant does.`,
-		Example: `  lockstep-sim mutants
+It needs a simulator build that contains the mutants, so run it through "make mutants".`,
+		Example: `  lockstep-sim mutants --native bin/mutants/world.test
   lockstep-sim mutants --run 'snapshot|lock-delay'
-  lockstep-sim mutants --native bin/world.test -o json`,
+  lockstep-sim mutants --shard 3/7 -o json`,
 		Args: noArguments,
 	}
 	cmd.AddCommand(a.catalogCommand())
 	format := render.OutputFlag(cmd)
 	var cfg mutants.Config
-	var pattern, seedsOf string
-	var attempts int
 	flags := cmd.Flags()
-	flags.StringVar(&pattern, "run", "", "only mutants whose name matches this regular expression")
-	flags.IntVar(&attempts, "seeds", 300, "maximum number of attempts for each mutant but the canary")
-	flags.StringVar(&seedsOf, "seeds-of", "lockstep", "derive the seeds from this string")
-	flags.BoolVar(&cfg.NoHints, "no-hints", false, "play the runs of an ordinary swarm, and accept the findings of any oracle")
-	flags.Var(&cfg.Transport, "transport", transportHelp+" (default plain)")
-	flags.DurationVar(&cfg.Timeout, "run-timeout", 5*time.Minute, "maximum real time of one run")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if attempts < 1 {
-			return usage("%s: --seeds %d: want at least 1", cmd.CommandPath(), attempts)
+	pattern := flags.String("run", "", "only mutants whose name matches this regular expression")
+	shard := flags.String("shard", "1/1", "only part `K/N` of the mutants")
+	seeds := flags.Int("seeds", 300, "maximum number of random seeds")
+	seedsOf := flags.String("seeds-of", "lockstep", "derive the seeds from this string")
+	dirs := flags.StringSlice("plans", plansDirs, "stored plans to run between the seeds; empty for none")
+	flags.DurationVar(&cfg.Timeout, "run-timeout", time.Minute, "maximum real time of one run")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
+		if *seeds < 1 {
+			return usage("%s: --seeds %d: want at least 1", cmd.CommandPath(), *seeds)
 		}
-		var err error
-		cfg.Mutants, err = selectMutants(pattern)
+		cfg.Mutants, err = selectMutants(*pattern, *shard)
 		if err != nil {
-			return usage("%s: --run: %w", cmd.CommandPath(), err)
+			return usage("%s: %w", cmd.CommandPath(), err)
 		}
-		cfg.Seeds, cfg.Workers = swarm.SeedsOf(seedsOf, attempts), a.workers
+		cfg.Plans, err = readPlans(cmd, *dirs)
+		if err != nil {
+			return err
+		}
+		cfg.Seeds, cfg.Workers = swarm.SeedsOf(*seedsOf, *seeds), a.workers
+		a.needsMutants = true
 		return a.withRunner(cmd.Context(), func(play swarm.Play) error {
-			r, err := huntMutants(cmd.Context(), cfg, swarm.SeedsOf(seedsOf, mutants.CanaryAttempts), play, a.progress(format))
-			return cmp.Or(a.show(format, r, r.WriteTable), err, verdictOf(r))
+			r, err := mutants.Hunt(cmd.Context(), cfg, play, func(r mutants.Result) { fmt.Fprintln(a.progress(format), r) })
+			return cmp.Or(a.show(format, r, r.WriteSummary), err, verdictOf(r))
 		})
 	}
 	return cmd
-}
-
-// huntMutants hunts the mutants of cfg. The canary, if it is among them, comes last and has its own seeds.
-func huntMutants(ctx context.Context, cfg mutants.Config, canarySeeds []uint64, play swarm.Play, out io.Writer) (mutants.Report, error) {
-	isCanary := func(m catalog.Mutant) bool { return m.Name == catalog.Canary }
-	withCanary := slices.ContainsFunc(cfg.Mutants, isCanary)
-	cfg.Mutants = slices.DeleteFunc(cfg.Mutants, isCanary)
-	trials, err := mutants.Hunt(ctx, cfg, play, func(t mutants.Trial) { fmt.Fprintln(out, t.Line()) })
-	if err != nil || !withCanary {
-		return mutants.Report{Mutants: trials}, err
-	}
-	cfg.Seeds = canarySeeds
-	canary, err := mutants.Canary(ctx, cfg, swarm.Deps{Play: play, Now: time.Now})
-	fmt.Fprintln(out, canary.Line())
-	return mutants.Report{Mutants: trials, Canary: &canary}, err
 }
 
 func verdictOf(r mutants.Report) error {
@@ -84,18 +67,24 @@ func verdictOf(r mutants.Report) error {
 	return nil
 }
 
-// selectMutants returns the mutants to hunt.
-func selectMutants(pattern string) ([]catalog.Mutant, error) {
+// selectMutants returns the mutants that match the --run and --shard flags.
+func selectMutants(pattern, shard string) ([]catalog.Mutant, error) {
 	matches, err := regexp.Compile(pattern)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("--run: %w", err)
 	}
-	bugs := slices.DeleteFunc(catalog.All(), func(d catalog.Mutant) bool {
-		// A mutant that only a test catches is hunted only if the pattern names it.
-		return !matches.MatchString(d.Name) || pattern == "" && d.Test != ""
-	})
-	if len(bugs) == 0 {
-		return nil, fmt.Errorf("no mutant matches %q", pattern)
+	var part, parts int
+	if _, err := fmt.Sscanf(shard, "%d/%d\n", &part, &parts); err != nil || part < 1 || part > parts {
+		return nil, fmt.Errorf("--shard %q: want K/N with K from 1 to N, such as 3/7", shard)
 	}
-	return bugs, nil
+	var selected []catalog.Mutant
+	for i, m := range catalog.All() {
+		if i%parts == part-1 && matches.MatchString(m.Name) {
+			selected = append(selected, m)
+		}
+	}
+	if len(selected) == 0 {
+		return nil, fmt.Errorf("no mutant matches %q in shard %s", pattern, shard)
+	}
+	return selected, nil
 }

@@ -42,7 +42,7 @@ func (a *app) huntingDeps(ctx context.Context, exact swarm.Play, out io.Writer) 
 // fastPlay returns a function that runs plans natively. An error says why the native program cannot
 // be used.
 func (a *app) fastPlay(ctx context.Context) (swarm.Play, error) {
-	program, err := findProgram(a.native, nativeFile)
+	program, err := a.findProgram(a.native, nativeFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.New("there is no native program")
 	}

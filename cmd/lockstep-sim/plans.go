@@ -14,27 +14,25 @@ import (
 	"lockstep/sim/swarm"
 )
 
-// plansDirs are the directories of the regression plans, of the plans that show that each oracle is needed, and of the
-// directed plans, which reach rare branches.
-var plansDirs = []string{"sim/testdata/plans", "sim/testdata/oracles", "chaos/plan/directed"}
+// plansDirs hold the stored plans: one minimal scenario per oracle, the directed plans that reach
+// rare branches, and the regression plans.
+var plansDirs = []string{"sim/testdata/oracles", "chaos/plan/directed", "sim/testdata/plans"}
 
 func (a *app) plansCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "plans [DIR|FILE]...",
-		Short: "Run written plans, or check what they claim to reach and catch",
-		Long: `Runs each plan once, without mutants. Every verdict must be ok. The default directories are
+		Short: "Run stored plans, or check the coverage marks that they claim",
+		Long: `Runs each plan once. Every verdict must be ok. The default directories are
 ` + strings.Join(plansDirs, ", ") + `.
 
-Comments in a plan may claim that it catches a mutant or reaches a coverage mark:
+Comments in a plan may claim that it reaches a coverage mark:
 
-  # mutant readers-pass-writer expect liveness liveness
-  # mutant watch-skips-event expect only watches
   # reaches engine: an owner acquired a lock that it already held
 
 --claims checks these instead: it tries the schedule seeds 1 to 16 until each claim has held
 once. Check a new plan with --admit, so that unrelated changes will not break its claims.`,
 		Example: `  lockstep-sim plans
-  lockstep-sim plans --claims sim/testdata/oracles
+  lockstep-sim plans --claims chaos/plan/directed
   lockstep-sim plans --admit my.plan`,
 	}
 	var opts judge.Options
@@ -58,7 +56,7 @@ once. Check a new plan with --admit, so that unrelated changes will not break it
 			plans = slices.DeleteFunc(plans, func(p regression.Plan) bool { return !p.HasClaims() })
 		}
 		if len(plans) == 0 {
-			return usage("%s: none of the plans names a mutant or a coverage mark", cmd.CommandPath())
+			return usage("%s: none of the plans names a coverage mark", cmd.CommandPath())
 		}
 		return a.withRunner(cmd.Context(), func(play swarm.Play) error {
 			return a.checkPlans(cmd.Context(), plans, func(ctx context.Context, p regression.Plan) (regression.Result, error) {

@@ -10,7 +10,6 @@ import (
 	"lockstep/chaos/plan"
 	"lockstep/internal/suggest"
 	"lockstep/linearizability/history"
-	"lockstep/sim/mutants"
 	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/swarm"
 )
@@ -19,8 +18,8 @@ const transportHelp = "transport of all processes: plain (TCP without TLS), tcp,
 
 // recipeFlags set how plans are generated and which mutants are enabled.
 type recipeFlags struct {
-	given         swarm.Recipe
-	scene, mutant string
+	given swarm.Recipe
+	scene string
 }
 
 func addRecipeFlags(cmd *cobra.Command) *recipeFlags {
@@ -37,10 +36,9 @@ func addRecipeFlags(cmd *cobra.Command) *recipeFlags {
 	flags.StringSliceVar(&r.given.Silent, "silent", nil, "disable these oracles")
 	flags.IntVar(&r.given.Steps, "steps", 0,
 		"maximum steps of the search for a linearization of one lock's operations (default: as lockstep-sim check)")
-	flags.StringVar(&r.mutant, "mutant", "", "switch on this `mutant`, with the workload and faults that \"lockstep-sim mutants\" uses for it")
 	for flag, words := range map[string][]string{
 		"scene": scenes(), "transport": plan.Transports(),
-		"kinds": kindNames(), "with-mutant": mutantNames(), "mutant": mutantNames(), "silent": history.Oracles(),
+		"kinds": kindNames(), "with-mutant": mutantNames(), "silent": history.Oracles(),
 	} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
 	}
@@ -66,9 +64,6 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.Recipe, error) {
 			return swarm.Recipe{}, usage("%s: --%s %v: want more than 0, or leave it out", cmd.CommandPath(), flag, cmd.Flag(flag).Value)
 		}
 	}
-	if r.mutant != "" {
-		return r.ofMutant(cmd)
-	}
 	if r.scene != "" {
 		var err error
 		l.Scene, err = plan.ParseScene(r.scene)
@@ -76,23 +71,6 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.Recipe, error) {
 			return swarm.Recipe{}, usage("%s: --scene: %w", cmd.CommandPath(), err)
 		}
 	}
-	return recipe, nil
-}
-
-// ofMutant returns the recipe that package mutants uses for a mutant. Flags that would change it
-// are errors, except --transport and --time, which cuts the run short.
-func (r *recipeFlags) ofMutant(cmd *cobra.Command) (swarm.Recipe, error) {
-	mutant, err := catalog.Find(r.mutant)
-	if err != nil {
-		return swarm.Recipe{}, usage("%s: --mutant: %w", cmd.CommandPath(), err)
-	}
-	for _, flag := range []string{"scene", "kinds", "calm", "clients", "rate", "with-mutant"} {
-		if cmd.Flags().Changed(flag) {
-			return swarm.Recipe{}, usage("%s: --mutant already sets --%s: leave out one of them", cmd.CommandPath(), flag)
-		}
-	}
-	recipe := mutants.RecipeOf(mutant.Name, r.given.Limits.Duration, r.given.Limits.Transport)
-	recipe.Silent, recipe.Steps = r.given.Silent, r.given.Steps
 	return recipe, nil
 }
 

@@ -21,6 +21,10 @@ type app struct {
 
 	guest, cache, native string
 	workers              int
+	// needsMutants selects the builds in the mutants directory by default.
+	needsMutants bool
+	// details adds tables to the summary of a swarm.
+	details bool
 }
 
 // run executes the command line and returns the exit code. The first interrupt stops the runs, and
@@ -39,23 +43,23 @@ func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "lockstep-sim",
 		Short: "Simulate whole clusters under faults and check their histories",
-		Long: `lockstep-sim runs a simulated cluster: the real code of nodes and clients in one deterministic
-program, under faults. Oracles that share no code with the service check each run. The seed
-determines the run: the same seed gives the same digest on any machine, so you can repeat a
-failure until you understand it.
+		Long: `lockstep-sim runs the real node and client code on a simulated network, disks and clocks, and
+injects faults. Independent checkers, called oracles, verify each run.
 
-  swarm     run many seeds and summarize them in a table
+Only WebAssembly runs, the default, replay exactly: the same build and seed give the same run on
+any machine. Native runs (--native, hunt) are faster, but goroutine scheduling varies.
+
+  swarm     run many seeds and summarize them
   hunt      run new seeds for a given time and turn each failure into a regression plan
   run       run one seed or one plan
   shrink    reduce a failing plan to the smallest one that still fails
   check     check a stored history and draw it
-  plans     run written plans, or check what they claim to reach and catch
-  mutants   check that the oracles catch every mutant, one at a time
+  plans     run stored plans, or check the coverage marks that they claim
+  mutants   check that the oracles catch every mutant
   mutation  measure how many mechanical changes of the code the simulator and the tests notice
   chaos     run a plan on real processes
 
-The last line of a run is seed=N digest=HEX verdict=WORD. A swarm ends with the line of its
-worst run.
+The last line of a run is seed=N digest=HEX verdict=WORD. For a swarm, use -o json.
 
 Exit codes: 0 no problem found; 10 safety violated; 11 liveness violated; 12 the program or
 the simulation crashed; 13 a run was not deterministic; 14 too little happened to judge; 15 an
@@ -67,6 +71,7 @@ interrupted before a problem was found; 1 any other error.`,
   lockstep-sim check run.jsonl --page run.html`,
 	}
 	suggest.Root(root, a.stdout, a.stderr)
+	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) { a.needsMutants = cmd.Flags().Changed("with-mutant") }
 	flags := root.PersistentFlags()
 	flags.StringVar(&a.guest, "guest", "", "the guest, the program to simulate (default $LOCKSTEP_GUEST, else guest.wasm beside this program)")
 	flags.StringVar(&a.cache, "cache", "", "directory for compiled guests (default $LOCKSTEP_SIM_CACHE, else the user's cache directory)")

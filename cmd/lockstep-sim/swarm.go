@@ -17,21 +17,20 @@ import (
 	"lockstep/sim/swarm"
 )
 
+const detailsHelp = "also print statistics for each fault, oracle and coverage mark"
+
 func (a *app) swarmCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "swarm",
-		Short: "Run many seeds and summarize them in a table",
-		Long: `Runs random seeds, or the seeds that you name. For each run it prints the digest, the verdict
-and how much happened. It repeats one run in every --again, and every failing run: a different
-digest is a failure too. Unless you set --seed or --from, it prefers seeds that bring together
-features and faults that have seldom met.
+		Short: "Run many seeds and summarize them",
+		Long: `Runs random seeds, or the seeds that you name, and prints a summary. Every failing run and one in
+every --again is repeated to check determinism. Random seeds are chosen to favor combinations of
+features and faults that have not occurred yet.
 
-For each class of failures it shrinks one run, and stores the reduced plan, its history, an HTML
-page and a description in words below --out. The table covers all runs: how often each kind of
-fault fired, which coverage marks were reached, and how many checks each oracle made. A swarm
-fails if too little happened for its size, unless you set --no-gates. With --coverage, a swarm
-of any size fails unless each possible kind of fault fired, each coverage mark was reached, and
-each oracle checked something. If you interrupt the swarm, it prints its table.`,
+One run per kind of failure is shrunk, and saved in --out with its plan, history and timeline.
+
+The command also fails if the runs exercised too little for their number, unless you set
+--no-gates. With --coverage, every fault, rule and coverage mark must be exercised.`,
 		Example: `  lockstep-sim swarm --seeds 20
   lockstep-sim swarm --from 1000 --seeds 300 --transport quic
   lockstep-sim swarm --seeds-of $(git rev-parse HEAD) --seeds 100 -o json
@@ -65,6 +64,7 @@ each oracle checked something. If you interrupt the swarm, it prints its table.`
 	flags.BoolVar(&cfg.Coverage, "coverage", false,
 		"fail unless every possible fault fired, every coverage mark was reached and every oracle checked something")
 	flags.BoolVar(&seeds.noShrink, "no-shrink", false, "do not shrink failures")
+	flags.BoolVar(&a.details, "details", false, detailsHelp)
 	failureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		err := errors.Join(chooseOne(cmd, "seed", "from", "seeds-of"), chooseOne(cmd, "seed", "extra-seeds"),
@@ -104,6 +104,7 @@ each oracle checked something. If you interrupt the swarm, it prints its table.`
 		}
 		cfg.Workers = a.workers
 		return a.withRunner(cmd.Context(), func(play swarm.Play) error {
+			fmt.Fprintln(a.progress(format), "Simulating clusters under faults. Each seed is one run, with its own workload and faults.")
 			return a.playSwarm(cmd, cfg, a.deps(play, a.progress(format)), format)
 		})
 	}
@@ -133,14 +134,18 @@ func (a *app) playSwarm(cmd *cobra.Command, cfg swarm.Config, deps swarm.Deps, f
 	if err != nil {
 		return err
 	}
-	if err := a.show(format, r, r.WriteTable); err != nil {
+	if a.details && *format == render.Table {
+		if err := r.WriteTable(a.stdout); err != nil {
+			return err
+		}
+	}
+	if err := a.show(format, r, r.WriteSummary); err != nil {
 		return err
 	}
 	return verdictOfSwarm(cmd.Context(), r, a.progress(format))
 }
 
-// verdictOfSwarm prints the last line of a swarm, which programs parse, and returns the verdict as
-// an error. A swarm without runs is vacuous.
+// verdictOfSwarm returns the worst verdict as an error. A swarm without runs is vacuous.
 func verdictOfSwarm(ctx context.Context, r *swarm.Report, out io.Writer) error {
 	worst, found := r.Worst()
 	switch {
@@ -150,7 +155,6 @@ func verdictOfSwarm(ctx context.Context, r *swarm.Report, out io.Writer) error {
 		fmt.Fprintln(out, "VACUOUS: the time was up before a run started")
 		return errorOf(judge.Vacuous)
 	}
-	fmt.Fprintln(out, worst.Line())
 	if r.Interrupted && worst.Verdict == judge.OK {
 		return ctx.Err()
 	}

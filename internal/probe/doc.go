@@ -5,5 +5,5 @@
 // Production files contain coverage marks only. Without the build tag "probes" Reached does
 // nothing, and the compiler removes it from the released binaries, as TestProductionHasNoProbes
 // checks. The mutants are files of package lockstep/sim/mutants/catalog; `go run
-// ./sim/mutants/weave` compiles them into a test build, behind the switches of this package.
+// ./sim/overlay/weave --mutants` compiles them into a test build, behind the switches of this package.
 package probe

@@ -14,9 +14,9 @@ func Reached(Mark) {}
 func Listen(Mark, func()) {}
 
 // Activate returns an error if any mutant is named, because this build has none.
-func Activate(_ uint64, mutants ...string) error {
+func Activate(mutants ...string) error {
 	if len(mutants) > 0 {
-		return fmt.Errorf("probe: this build has no mutants, so %q cannot act; build it with the overlay of sim/mutants/weave", mutants)
+		return fmt.Errorf("probe: this build has no mutants, so %q cannot act; build it with the overlay of sim/overlay/weave", mutants)
 	}
 	return nil
 }

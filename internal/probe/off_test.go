@@ -9,8 +9,8 @@ import (
 )
 
 func TestProductionHasNoMutantsToActivate(t *testing.T) {
-	require.NoError(t, Activate(1))
-	require.ErrorContains(t, Activate(1, "canary"), "this build has no mutants")
+	require.NoError(t, Activate())
+	require.ErrorContains(t, Activate("any"), "this build has no mutants")
 	Reached(EngineReentered)
 	require.Empty(t, Coverage())
 }

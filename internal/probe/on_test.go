@@ -9,28 +9,16 @@ import (
 )
 
 func TestOnlyActivatedMutantsAct(t *testing.T) {
-	t.Cleanup(func(before []string) func() { return func() { woven = before; require.NoError(t, Activate(0)) } }(woven))
+	t.Cleanup(func(before []string) func() { return func() { woven = before; require.NoError(t, Activate()) } }(woven))
 	woven = []string{"one", "other", "third"}
 	require.False(t, Active("one"))
-	require.NoError(t, Activate(0, "one", "other"))
+	require.NoError(t, Activate("one", "other"))
 	require.True(t, Active("one"))
 	require.True(t, Active("other"))
 	require.False(t, Active("third"))
-	require.ErrorContains(t, Activate(0, "fourth"), `no mutant "fourth"`)
-	require.NoError(t, Activate(0))
+	require.ErrorContains(t, Activate("fourth"), `no mutant "fourth"`)
+	require.NoError(t, Activate())
 	require.False(t, Active("one"))
-}
-
-func TestRarelyIsOneRunInAHundred(t *testing.T) {
-	t.Cleanup(func() { require.NoError(t, Activate(0)) })
-	times := 0
-	for seed := range uint64(10_000) {
-		require.NoError(t, Activate(seed))
-		if Rarely() {
-			times++
-		}
-	}
-	require.InDelta(t, 100, times, 30)
 }
 
 func TestMarksCount(t *testing.T) {
@@ -48,11 +36,6 @@ func TestKeepKeepsByOwnerAndType(t *testing.T) {
 	require.Equal(t, 1, *Keep[int](a))
 	require.Equal(t, "one", *Keep[string](a))
 	require.Zero(t, *Keep[int](b))
-}
-
-func TestNowDoesNotGoBack(t *testing.T) {
-	first := Now()
-	require.GreaterOrEqual(t, Now(), first)
 }
 
 func TestListenerHearsItsMark(t *testing.T) {

@@ -34,6 +34,8 @@ func Oracles() []string {
 // Finding is a violation that an oracle found in a run.
 type Finding struct {
 	Oracle string `json:"oracle"`
+	// Rule is the violated rule. Only oracles that inspect nodes from inside set it.
+	Rule string `json:"rule,omitempty"`
 	// Says is a sentence with the relevant numbers.
 	Says string `json:"says"`
 	// Seqs are the relevant events, in order. From and To are the true times of the first and the

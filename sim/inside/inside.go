@@ -11,8 +11,8 @@ import (
 	"lockstep/sim/inside/serving"
 )
 
-// maxFindings bounds the findings that an oracle keeps. The first ones are the most informative.
-const maxFindings = 20
+// maxFindings limits the findings per rule, so that a noisy rule cannot hide the others.
+const maxFindings = 5
 
 // Report lists the checks and findings.
 type Report struct {
@@ -42,6 +42,8 @@ type Checker struct {
 	hash   hash
 	raft   raftRules
 	audits audits
+	// violations counts the findings in report, by rule.
+	violations map[string]int
 	// pipes has each direction of a stream under its tag, until the reader has read that.
 	pipes []*pipe
 
@@ -54,6 +56,7 @@ type Checker struct {
 func New(silent ...string) *Checker {
 	i := &Checker{silent: map[string]bool{}, events: func() uint64 { return 0 }, report: Report{Checks: map[string]uint64{}}}
 	i.report.Rules = map[string]uint64{}
+	i.violations = map[string]int{}
 	i.now = func() time.Duration { return 0 }
 	for _, name := range silent {
 		i.silent[name] = true
@@ -122,9 +125,10 @@ func (i *Checker) checked(oracle string) {
 
 // found records a violation. The caller holds mu.
 func (i *Checker) found(oracle, rule, format string, args ...any) {
-	if i.silent[oracle] || len(i.report.Findings) >= maxFindings {
+	if i.silent[oracle] || i.violations[rule] >= maxFindings {
 		return
 	}
+	i.violations[rule]++
 	says := rule + ": " + fmt.Sprintf(format, args...)
-	i.report.Findings = append(i.report.Findings, history.Finding{Oracle: oracle, Says: says, After: i.events()})
+	i.report.Findings = append(i.report.Findings, history.Finding{Oracle: oracle, Rule: rule, Says: says, After: i.events()})
 }

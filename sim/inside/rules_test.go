@@ -21,3 +21,14 @@ func TestTableHasEachRuleOnce(t *testing.T) {
 	}
 	assert.ElementsMatch(t, Rules(), listed)
 }
+
+func TestNoisyRuleDoesNotHideOthers(t *testing.T) {
+	checker := New()
+	for range 100 {
+		checker.require("Noisy", false, "violated")
+	}
+	checker.require("Quiet", false, "violated")
+	findings := checker.Report().Findings
+	require.Len(t, findings, maxFindings+1)
+	assert.Equal(t, "Quiet", findings[maxFindings].Rule)
+}

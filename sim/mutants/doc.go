@@ -1,4 +1,3 @@
-// Package mutants checks the oracles with mutants, which are deliberate bugs. It determines whether
-// each mutant is caught, by which oracle, and after how many runs. A mutant counts as caught only if an
-// oracle has a finding. No seed is stored: each mutant gets a budget of attempts.
+// Package mutants tests the oracles and protocol rules with mutants, which are deliberate bugs. It
+// uses the same stored plans and random workloads as any other search: no run is tailored to a mutant.
 package mutants

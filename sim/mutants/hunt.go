@@ -1,192 +1,184 @@
 package mutants
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"iter"
 	"slices"
-	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"lockstep/chaos/plan"
 	"lockstep/sim/judge"
 	"lockstep/sim/mutants/catalog"
+	"lockstep/sim/regression"
 	"lockstep/sim/swarm"
 )
 
-// Config says which mutants to hunt, and for how long.
+const (
+	// groupSize limits the mutants that share a run. Larger groups need fewer runs, but break the
+	// cluster so early that most of their mutants never take effect.
+	groupSize = 16
+	// plansPerSeed is the number of stored plans between two random seeds. Stored plans are much shorter.
+	plansPerSeed = 4
+)
+
+// Config configures Hunt.
 type Config struct {
-	// Mutants lists the mutants, which are activated one at a time.
 	Mutants []catalog.Mutant
-	// Transport is used by all runs; 0 means plan.Plain.
-	Transport plan.Transport
-	// Seeds are tried in this order. Their number is the budget of attempts for each mutant.
+	// Seeds generate the random runs. Hunt gives up after the last one.
 	Seeds []uint64
-	// NoHints plays the runs of an ordinary swarm, in which any finding counts. Transport 0 then leaves the transport to the seed.
-	NoHints bool
-	// Workers is the number of mutants that are hunted concurrently, each on its own core.
+	// Plans run round-robin between the seeds, with a new schedule each time. It may be empty.
+	Plans []regression.Plan
+	// Workers is the number of concurrent runs, at least 1.
 	Workers int
-	// Timeout bounds the real time of a run. 0 means no limit.
+	// Timeout limits the real time of one run. 0 means no limit.
 	Timeout time.Duration
 }
 
-// Reproducer identifies a run with a mutant.
-type Reproducer struct {
-	Mutant string `json:"mutant"`
-	Seed   uint64 `json:"seed,omitzero"`
-	// Until is the virtual time after which the run's safety phase is cut off. 0 leaves it as it is drawn.
-	Until time.Duration `json:"until_ns,omitzero"`
-}
-
-func (w Reproducer) recipe(cfg Config) swarm.Recipe {
-	if cfg.NoHints {
-		return swarm.Recipe{Limits: plan.Limits{Transport: cfg.Transport}, Mutants: []string{w.Mutant}}
-	}
-	return RecipeOf(w.Mutant, w.Until, cfg.Transport)
-}
-
-// run formats the seed and the length of the run.
-func (w Reproducer) run() string {
-	if w.Until == 0 {
-		return fmt.Sprint(w.Seed)
-	}
-	return fmt.Sprint(w.Seed, " ", w.Until)
-}
-
-// Trial is what the seeds have shown about one mutant.
-type Trial struct {
-	Reproducer
-	Does string `json:"does"`
-	// Caught is set if an expected oracle had a finding in the run of the Reproducer. By lists all oracles
-	// with findings, and at least one of them is in Expected.
-	Caught   bool     `json:"caught"`
-	By       []string `json:"by,omitempty"`
-	Expected []string `json:"expected"`
-	// Others lists crashes and the findings of oracles that are not expected to catch the mutant.
-	// They say nothing about the expected oracles.
-	Others  []string      `json:"others,omitempty"`
-	Verdict judge.Verdict `json:"verdict,omitzero"`
-	// Seeds is the number of seeds tried, and Took the real time that they took. Faulty counts the
-	// seeds that fail in the same way without the mutant, which proves nothing.
-	Seeds  int           `json:"seeds"`
-	Faulty []uint64      `json:"faulty,omitempty"`
-	Took   time.Duration `json:"took_ns"`
-	// Says is the first finding.
-	Says string `json:"says,omitempty"`
-	// Replay is the command that reproduces the finding.
-	Replay string `json:"replay,omitempty"`
-}
-
-// Hunt activates one mutant after the other and plays seeds until the mutant is caught, or until
-// the seeds are used up. It calls report with each result, never concurrently. An error
-// means that a run could not be played at all, or that ctx ended; the results so far are returned
-// with it.
-func Hunt(ctx context.Context, cfg Config, play swarm.Play, report func(Trial)) ([]Trial, error) {
-	if cfg.NoHints {
-		balancer := swarm.NewBalancer(Reproducer{}.recipe(cfg))
-		cfg.Seeds = slices.Clone(cfg.Seeds)
-		for i, seed := range cfg.Seeds {
-			cfg.Seeds[i] = balancer.Choose(seed)
+// Hunt runs the simulator until every mutant is caught or the seeds are exhausted.
+//
+// Mutants share runs to save time. A mutant counts as caught only if its check fails in a run with
+// no other mutant, and the same plan passes that check without mutants.
+//
+// Hunt calls progress for each catch, never concurrently. If a run cannot start or ctx is canceled,
+// it returns the error along with the results so far.
+func Hunt(ctx context.Context, cfg Config, play swarm.Play, progress func(Result)) (Report, error) {
+	h := &hunter{cfg: cfg, play: play, progress: progress, caught: map[string]Result{}}
+	workers, ctx := errgroup.WithContext(ctx)
+	workers.SetLimit(cfg.Workers)
+	var canceled error
+	for a := range h.attempts() {
+		pending := h.pending(cfg.Mutants)
+		canceled = ctx.Err()
+		if len(pending) == 0 || canceled != nil {
+			break
+		}
+		a.baseline = sync.OnceValues(func() (*judge.Judged, error) { return h.run(ctx, a, nil) })
+		for group := range slices.Chunk(pending, groupSize) {
+			workers.Go(func() error { return h.try(ctx, a, group) })
 		}
 	}
-	without := &baseline{play: play}
-	return swarm.Each(ctx, cfg.Workers, cfg.Mutants, report, func(ctx context.Context, d catalog.Mutant) (Trial, error) {
-		return hunt(ctx, cfg, d, without)
-	})
+	err := cmp.Or(workers.Wait(), canceled)
+	var report Report
+	for _, m := range cfg.Mutants {
+		report.Mutants = append(report.Mutants, cmp.Or(h.caught[m.Name], Result{Mutant: m.Name, Check: m.Check}))
+	}
+	return report, err
 }
 
-// shortRuns are the lengths of the first attempts, which catch most mutants cheaply. Later attempts have their full length.
-var shortRuns = []time.Duration{2 * time.Second, 6 * time.Second, 6 * time.Second, 14 * time.Second}
+type hunter struct {
+	cfg      Config
+	play     swarm.Play
+	progress func(Result)
 
-// hunt tries seeds until one has caught the mutant.
-func hunt(ctx context.Context, cfg Config, d catalog.Mutant, without *baseline) (Trial, error) {
-	r := Trial{Reproducer: Reproducer{Mutant: d.Name}, Does: d.Does, Expected: d.Caught}
-	_, written := writtenPlan(d.Name)
-	for i := 0; i < len(cfg.Seeds) && !r.Caught; i++ {
-		w := Reproducer{Mutant: d.Name, Seed: cfg.Seeds[i]}
-		if i < len(shortRuns) && !written && !cfg.NoHints {
-			w.Until = shortRuns[i]
-		}
-		if err := r.try(ctx, cfg, w, without); err != nil {
-			return r, fmt.Errorf("mutants: %s, seed %s: %w", d.Name, w.run(), err)
+	mu     sync.Mutex
+	caught map[string]Result // by mutant name
+}
+
+// attempt is one plan to try the pending mutants on.
+type attempt struct {
+	plan plan.Plan
+	// flags select the plan in `lockstep-sim run`.
+	flags string
+	// round counts the seeds up to this attempt, starting at 1.
+	round int
+	// baseline runs the plan without mutants, at most once.
+	baseline func() (*judge.Judged, error)
+}
+
+func (h *hunter) attempts() iter.Seq[attempt] {
+	return func(yield func(attempt) bool) {
+		var recipe swarm.Recipe
+		balancer, plans := swarm.NewBalancer(recipe), h.cfg.Plans
+		for i, seed := range h.cfg.Seeds {
+			for j := range min(plansPerSeed, len(plans)) {
+				stored := plans[(i*plansPerSeed+j)%len(plans)]
+				stored.Plan.Seed = seed
+				if !yield(attempt{plan: stored.Plan, flags: fmt.Sprintf("--plan %s --schedule %d", stored.Name, seed), round: i + 1}) {
+					return
+				}
+			}
+			seed = balancer.Choose(seed)
+			if !yield(attempt{plan: recipe.Draw(seed), flags: fmt.Sprintf("--seed %d", seed), round: i + 1}) {
+				return
+			}
 		}
 	}
-	return r, nil
 }
 
-// try makes one attempt to catch the mutant.
-func (r *Trial) try(ctx context.Context, cfg Config, w Reproducer, without *baseline) error {
-	p := w.recipe(cfg).Draw(w.Seed)
-	opts := judge.Options{Mutants: []string{w.Mutant}, AllowSmall: true, Timeout: cfg.Timeout}
-	j, err := without.play(ctx, p, opts)
+// pending returns the mutants in group that have not been caught yet.
+func (h *hunter) pending(group []catalog.Mutant) []catalog.Mutant {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(group), func(m catalog.Mutant) bool { return h.caught[m.Name].Caught })
+}
+
+// try runs a group of mutants together, then reruns each one whose check failed on its own.
+func (h *hunter) try(ctx context.Context, a attempt, group []catalog.Mutant) error {
+	group = h.pending(group)
+	if len(group) == 0 {
+		return nil
+	}
+	j, err := h.run(ctx, a, group)
 	if err != nil {
 		return err
 	}
-	r.Seeds++
-	r.Took += j.Wall
-	if !Caught(j) {
-		return nil
+	if len(group) == 1 {
+		return h.confirm(a, group[0], j)
 	}
-	sound, err := without.findings(ctx, p, judge.Options{AllowSmall: true, Timeout: cfg.Timeout})
-	if err != nil {
-		return fmt.Errorf("without the mutant: %w", err)
+	if j.Verdict == judge.Crash { // a crashed run is not checked, so one mutant would hide the others
+		half := len(group) / 2
+		return errors.Join(h.try(ctx, a, group[:half]), h.try(ctx, a, group[half:]))
 	}
-	j.Findings = beyond(j.Findings, sound)
-	if !Caught(j) {
-		r.Faulty = append(r.Faulty, w.Seed)
-		return nil
+	for _, m := range group {
+		if violation(j, m.Check) == "" {
+			continue
+		}
+		if err := h.try(ctx, a, []catalog.Mutant{m}); err != nil {
+			return err
+		}
 	}
-	if by := swarm.Oracles(j.Findings); !r.isExpected(by) && !cfg.NoHints {
-		r.Others = append(r.Others, fmt.Sprintf("%s in seed %d", strings.Join(by, ", "), w.Seed))
-		return nil
-	}
-	r.caught(cfg, w, j)
 	return nil
 }
 
-// beyond returns the findings of oracles that found nothing without the mutant.
-func beyond(with, without []judge.Finding) []judge.Finding {
-	found := swarm.Oracles(without)
-	return slices.DeleteFunc(slices.Clone(with), func(f judge.Finding) bool { return slices.Contains(found, f.Oracle) })
+// confirm records a catch if j, a run with only m enabled, fails m's check because of m.
+func (h *hunter) confirm(a attempt, m catalog.Mutant, j *judge.Judged) error {
+	finding := violation(j, m.Check)
+	if finding == "" {
+		return nil
+	}
+	baseline, err := a.baseline()
+	if err != nil || baseline.Verdict == judge.Crash || violation(baseline, m.Check) != "" {
+		return err
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.caught[m.Name].Caught {
+		h.caught[m.Name] = Result{Mutant: m.Name, Check: m.Check, Caught: true, Round: a.round, Run: a.flags, Finding: finding}
+		h.progress(h.caught[m.Name])
+	}
+	return nil
 }
 
-// Caught reports whether a run has findings. A run that took too long, was undecided or was vacuous
-// shows nothing.
-func Caught(j *judge.Judged) bool {
-	return !j.Stopped && j.Verdict.Proven() && len(j.Findings) > 0
+func (h *hunter) run(ctx context.Context, a attempt, group []catalog.Mutant) (*judge.Judged, error) {
+	opts := judge.Options{AllowSmall: true, Timeout: h.cfg.Timeout}
+	for _, m := range group {
+		opts.Mutants = append(opts.Mutants, m.Name)
+	}
+	return h.play(ctx, a.plan, opts)
 }
 
-func (r *Trial) caught(cfg Config, w Reproducer, j *judge.Judged) {
-	r.Caught = true
-	r.Reproducer = w
-	r.Verdict = j.Verdict
-	r.Replay = w.recipe(cfg).Command(w.Seed)
-	r.By = swarm.Oracles(j.Findings)
-	r.Says = j.Findings[0].String()
-}
-
-// isExpected reports whether at least one of the oracles with findings is expected to catch the
-// mutant.
-func (r *Trial) isExpected(by []string) bool {
-	return slices.ContainsFunc(by, func(o string) bool { return slices.Contains(r.Expected, o) })
-}
-
-// baseline caches the results of plans without mutants. Many mutants are caught with the same seed,
-// whose plan is then played without them only once.
-type baseline struct {
-	play swarm.Play
-	// runs maps the text of a plan to the function that plays it once.
-	runs sync.Map
-}
-
-// findings returns the findings of the plan's run.
-func (p *baseline) findings(ctx context.Context, drawn plan.Plan, opts judge.Options) ([]judge.Finding, error) {
-	run, _ := p.runs.LoadOrStore(drawn.String(), sync.OnceValues(func() ([]judge.Finding, error) {
-		j, err := p.play(ctx, drawn, opts)
-		if err != nil {
-			return nil, err
+// violation returns the first violation that the named rule or oracle found in a run, or "".
+func violation(j *judge.Judged, check string) string {
+	for _, f := range j.Findings {
+		if !f.Undecided && (f.Oracle == check || f.Rule == check) {
+			return f.String()
 		}
-		return j.Findings, nil
-	}))
-	return run.(func() ([]judge.Finding, error))()
+	}
+	return ""
 }

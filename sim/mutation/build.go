@@ -10,8 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"lockstep/sim/mutants/catalog"
 )
 
 // Build describes the programs that contain a sample of changes.
@@ -43,7 +41,7 @@ func (b Build) Compile(ctx context.Context, progress io.Writer) ([]*Check, error
 	if err != nil {
 		return nil, err
 	}
-	if err := catalog.WeaveBounds(overlay, b.Root, b.Out); err != nil {
+	if err := overlay.WeaveBounds(b.Root, b.Out); err != nil {
 		return nil, err
 	}
 	if err := overlay.IdleMutexes(goroot, b.Out); err != nil {

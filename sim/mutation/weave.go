@@ -9,29 +9,29 @@ import (
 	"slices"
 	"strings"
 
-	"lockstep/sim/mutants/catalog"
+	"lockstep/sim/overlay"
 )
 
 var packageClause = regexp.MustCompile(`(?m)^package \w+`)
 
 // weave writes copies of the changed files to out, and returns the overlay that makes a build read them.
-func weave(root, out string, changes []Change) (catalog.Overlay, error) {
-	overlay := catalog.Overlay{Replace: map[string]string{}}
+func weave(root, out string, changes []Change) (overlay.Overlay, error) {
+	o := overlay.New()
 	for _, c := range changes {
 		original := filepath.Join(root, c.File)
-		if overlay.Replace[original] != "" {
+		if o.Replace[original] != "" {
 			continue
 		}
 		source, err := os.ReadFile(original)
 		if err != nil {
-			return overlay, err
+			return o, err
 		}
-		overlay.Replace[original] = filepath.Join(out, strings.ReplaceAll(c.File, "/", "-"))
-		if err := os.WriteFile(overlay.Replace[original], weaveFile(c.File, source, changes), 0o644); err != nil {
-			return overlay, err
+		o.Replace[original] = filepath.Join(out, strings.ReplaceAll(c.File, "/", "-"))
+		if err := os.WriteFile(o.Replace[original], weaveFile(c.File, source, changes), 0o644); err != nil {
+			return o, err
 		}
 	}
-	return overlay, nil
+	return o, nil
 }
 
 // weaveFile puts the changes of one file behind switches. changes[i] gets the number i+1. All code stays on its line.

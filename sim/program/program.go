@@ -52,7 +52,7 @@ func Run(d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := probe.Activate(p.Seed, words(*plant)...); err != nil {
+	if err := probe.Activate(words(*plant)...); err != nil {
 		return err
 	}
 	out := bufio.NewWriterSize(d.History, buffer)

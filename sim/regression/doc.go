@@ -1,3 +1,3 @@
-// Package regression checks written plans. Without mutants, every run of a plan must pass. The comments of a plan may also claim that it
-// reaches a coverage mark or catches a mutant. Such a claim depends on the schedule, so it gets a budget of attempts.
+// Package regression checks stored plans. Every run of a plan must pass. A plan may also claim to
+// reach coverage marks, which depends on the schedule and so gets several attempts.
 package regression

@@ -16,7 +16,7 @@ import (
 	"lockstep/chaos/plan"
 	"lockstep/sim/host"
 	"lockstep/sim/judge"
-	"lockstep/sim/mutants/catalog"
+	"lockstep/sim/overlay"
 )
 
 var shared struct {
@@ -39,7 +39,7 @@ func Host(t testing.TB) *host.Host {
 	return shared.host
 }
 
-// Guest returns the path of a guest with all mutants: the one that LOCKSTEP_GUEST names, or a new one. With -short it skips the
+// Guest returns the path of a guest: the one that LOCKSTEP_GUEST names, or a new one. With -short it skips the
 // test: the race detector does not see into a guest.
 func Guest(t testing.TB) string {
 	t.Helper()
@@ -53,12 +53,11 @@ func Guest(t testing.TB) string {
 	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
 	require.NoError(t, err)
 	dir, project := t.TempDir(), strings.TrimSpace(string(root))
-	path, mutants := filepath.Join(dir, "guest.wasm"), filepath.Join(dir, "overlay.json")
-	overlay, err := catalog.Weave(project, dir, catalog.All())
-	require.NoError(t, err)
-	require.NoError(t, catalog.WeaveBounds(overlay, project, dir))
-	require.NoError(t, overlay.Write(mutants))
-	build := exec.Command("go", "build", "-modfile=sim/guest.mod", "-tags", "probes", "-overlay", mutants,
+	path, overlayFile := filepath.Join(dir, "guest.wasm"), filepath.Join(dir, "overlay.json")
+	o := overlay.New()
+	require.NoError(t, o.WeaveBounds(project, dir))
+	require.NoError(t, o.Write(overlayFile))
+	build := exec.Command("go", "build", "-modfile=sim/guest.mod", "-tags", "probes", "-overlay", overlayFile,
 		"-trimpath", "-buildvcs=false", "-ldflags", "-s -w", "-o", path, "./sim/guest")
 	build.Dir = project
 	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")

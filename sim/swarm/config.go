@@ -47,7 +47,7 @@ type Config struct {
 	// MaxShrunk is the maximum number of failures to shrink, at most one of each class.
 	MaxShrunk int
 	// ShrinkRuns and ShrinkFor bound the shrinking of one failure, in runs and in real time. 0
-	// means no limit.
+	// means no limit. ShrinkFor also limits each of the two attempts to reproduce a native failure.
 	ShrinkRuns int
 	ShrinkFor  time.Duration
 }

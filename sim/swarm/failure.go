@@ -23,6 +23,8 @@ type Failure struct {
 	// Replay is the command that replays the run, Small the one that plays the shrunk plan.
 	Replay string `json:"replay"`
 	Small  string `json:"replay_shrunk,omitempty"`
+	// Exact is set if these commands reproduce the failure every time.
+	Exact bool `json:"exact"`
 	// Dir contains the files drawn.plan, history.jsonl, picture.html and summary.txt, and shrunk.plan
 	// if the plan could be shrunk.
 	Dir string `json:"dir,omitempty"`
@@ -119,6 +121,7 @@ func Investigate(ctx context.Context, deps Deps, cfg Config, c Case) (Failure, e
 	if err != nil {
 		return f, err
 	}
+	f.Exact = j.Digest != Digest{}
 	if deps.Summary != nil {
 		f.Summary = deps.Summary(j)
 	}
@@ -188,7 +191,7 @@ func (f Failure) shrunk() bool { return f.Left < f.Decisions }
 
 // write writes the files of a failure.
 func (f Failure) write(deps Deps, drawn, small plan.Plan, history []byte, j *judge.Judged) error {
-	head := fmt.Sprintf("# %v\n# %s\n%s", f.Class, f.Replay, f.expects(j.Mutants))
+	head := fmt.Sprintf("# %v\n# %s\n", f.Class, f.Replay)
 	files := map[string][]byte{
 		DrawnFile: []byte(head + drawn.String()), HistoryFile: history, SummaryFile: []byte(strings.Join(f.Summary, "\n") + "\n"),
 	}
@@ -208,17 +211,4 @@ func (f Failure) write(deps Deps, drawn, small plan.Plan, history []byte, j *jud
 		return fmt.Errorf("swarm: save the failure: %w", err)
 	}
 	return nil
-}
-
-// expects returns the comment that turns the plan into a regression plan: it must be OK once the
-// cause is fixed, or fail while its mutants are active.
-func (f Failure) expects(enabled []string) string {
-	if len(enabled) == 0 {
-		return "# expect ok\n"
-	}
-	found := f.Class.Oracle
-	if found == "" || found == judge.Program {
-		found = f.Class.Verdict.String()
-	}
-	return fmt.Sprintf("# mutant %s expect %s\n", strings.Join(enabled, " "), found)
 }

@@ -25,7 +25,7 @@ func (s *swarm) printProgress(run Run) {
 		}
 		return
 	}
-	if total := len(s.cfg.Seeds); !s.cfg.Brief {
+	if total := len(s.cfg.Seeds); s.cfg.TimeLimit == 0 {
 		fmt.Fprintf(s.deps.Out, "[%*d/%d] ", len(fmt.Sprint(total)), len(s.report.Runs), total)
 	}
 	fmt.Fprint(s.deps.Out, Describe(run, s.cfg.Command(run.Seed)))
@@ -47,9 +47,9 @@ func Describe(run Run, replay string) string {
 func inOneLine(run Run) string {
 	twice := ""
 	if run.Twice {
-		twice = "  played twice"
+		twice = "  ran twice"
 	}
-	return fmt.Sprintf("seed=%-13d %-12s %-8v %6s ops %3d faults %8s virtual %7s wall%s", run.Seed, run.Digest.short(), run.Verdict,
+	return fmt.Sprintf("seed=%-13d %-8v %6s ops %3d faults %7s simulated in %s%s", run.Seed, run.Verdict,
 		number(run.Counts.Operations), run.Counts.Faults, formatDuration(run.Virtual), formatDuration(run.Wall), twice)
 }
 

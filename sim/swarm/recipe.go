@@ -19,10 +19,6 @@ type Recipe struct {
 	Mutants, Silent []string
 	// Steps bounds each search of an oracle. 0 means the default.
 	Steps int
-	// Adjust, if not nil, changes each plan after it was drawn. Flags then holds the flags of
-	// lockstep-sim that select this recipe, each preceded by a space.
-	Adjust func(p *plan.Plan)
-	Flags  string
 }
 
 // transportCycle is the number of consecutive seeds after which their transports repeat.
@@ -40,7 +36,7 @@ const federatedSeed = 9
 func (r Recipe) narrows() bool {
 	plain := r.Limits
 	plain.Duration, plain.Transport = 0, 0
-	return r.Adjust != nil || !reflect.DeepEqual(plain, plan.Limits{})
+	return !reflect.DeepEqual(plain, plan.Limits{})
 }
 
 // Draw draws the plan of a seed.
@@ -53,11 +49,7 @@ func (r Recipe) Draw(seed uint64) plan.Plan {
 		limits.Scene = plan.SceneFederation
 	}
 	limits.Can = cmp.Or(limits.Can, limits.Transport.Can())
-	p := plan.Draw(seed, limits)
-	if r.Adjust != nil {
-		r.Adjust(&p)
-	}
-	return p
+	return plan.Draw(seed, limits)
 }
 
 // Command returns the command that replays a seed of the recipe.
@@ -85,7 +77,6 @@ func (r Recipe) CommandOf(file string) string {
 // space.
 func (r Recipe) flags() string {
 	var b strings.Builder
-	b.WriteString(r.Flags)
 	add := func(set bool, format string, args ...any) {
 		if set {
 			fmt.Fprintf(&b, " --"+format, args...)
@@ -93,9 +84,6 @@ func (r Recipe) flags() string {
 	}
 	add(len(r.Silent) > 0, "silent %s", strings.Join(r.Silent, ","))
 	add(r.Steps != 0, "steps %d", r.Steps)
-	if r.Flags != "" {
-		return b.String()
-	}
 	l := r.Limits
 	add(l.Transport != 0, "transport %v", l.Transport)
 	add(l.Scene != 0, "scene %v", l.Scene)

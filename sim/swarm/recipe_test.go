@@ -37,11 +37,6 @@ func TestCommandReplaysTheRecipe(t *testing.T) {
 			Recipe{Limits: plan.Limits{Kinds: []string{"crash", "shape=ring"}, MaxClients: 2}},
 			"bin/lockstep-sim run --seed 7 --kinds crash,shape=ring --clients 2",
 		},
-		{
-			"a recipe with a name",
-			Recipe{Mutants: []string{"readers-pass-writer"}, Flags: " --mutant readers-pass-writer", Adjust: func(*plan.Plan) {}},
-			"bin/lockstep-sim run --seed 7 --mutant readers-pass-writer",
-		},
 	} {
 		t.Run(c.name, func(t *testing.T) { assert.Equal(t, c.want, c.recipe.Command(7)) })
 	}

@@ -41,6 +41,7 @@ type Report struct {
 	Lacks    []string  `json:"lacks,omitempty"`
 	Failures []Failure `json:"failures,omitempty"`
 
+	recipe Recipe
 	// federations counts the runs with several clusters.
 	federations int
 	kinds       map[string]*KindTally
@@ -90,7 +91,7 @@ type OracleTally struct {
 func newReport(cfg Config) *Report {
 	r := &Report{
 		kinds: map[string]*KindTally{}, marks: map[string]*MarkTally{}, checks: map[string]*OracleTally{},
-		Rules: map[string]uint64{}, Pairs: Pairs{},
+		Rules: map[string]uint64{}, Pairs: Pairs{}, recipe: cfg.Recipe,
 	}
 	if !cfg.Brief && cfg.MinRuns == 0 {
 		r.Planned = len(cfg.Seeds)

@@ -53,6 +53,11 @@ func (s *swarm) reproduce(ctx context.Context, p plan.Plan, class Class) (Play, 
 // first one keeps the plan's.
 func (s *swarm) firstToFail(ctx context.Context, play Play, p plan.Plan, class Class, limit int, reseed bool) (*plan.Plan, int) {
 	found := make([]*plan.Plan, limit)
+	if s.cfg.ShrinkFor > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, s.cfg.ShrinkFor)
+		defer cancel()
+	}
 	playing, ctx := errgroup.WithContext(ctx)
 	playing.SetLimit(s.cfg.Workers)
 	for i := range limit {

@@ -58,12 +58,13 @@ func TestFailureIsReproducedExactly(t *testing.T) {
 	assert.Equal(t, 1, r.Failures[1].Left, out)
 	text, err := os.ReadFile(filepath.Join(dir, "seed-1-reproduced", ShrunkFile))
 	require.NoError(t, err)
-	assert.Contains(t, string(text), "# expect ok\n")
+	assert.False(t, r.Failures[0].Exact)
+	assert.True(t, r.Failures[1].Exact)
 	drawn := filepath.Join(dir, "seed-1-reproduced", DrawnFile)
 	assert.Equal(t, "bin/lockstep-sim run --plan "+drawn+" --with-mutant readers-pass-writer",
 		r.Failures[1].Replay, "what is enabled is enabled again")
 	var table bytes.Buffer
-	require.NoError(t, r.WriteTable(&table))
+	require.NoError(t, r.WriteSummary(&table))
 	assert.Contains(t, table.String(), filepath.Dir(drawn), "people are told where to look")
 	p, err := plan.Parse(string(text))
 	require.NoError(t, err)

@@ -37,7 +37,7 @@ func (d Digest) String() string {
 	return hex.EncodeToString(d[:])
 }
 
-// short returns the part of the digest that a progress line shows.
+// short returns the start of the digest.
 func (d Digest) short() string { return fmt.Sprintf("%.12s", d) }
 
 // MarshalText implements encoding.TextMarshaler.

@@ -124,6 +124,12 @@ func TestEverySeedIsPlayedAndSomeTwice(t *testing.T) {
 	worst, found := r.Worst()
 	require.True(t, found)
 	assert.Regexp(t, `^seed=20 digest=[0-9a-f]{64} verdict=ok$`, worst.Line())
+	var summary, table strings.Builder
+	require.NoError(t, r.WriteSummary(&summary))
+	assert.Contains(t, summary.String(), "PASS: no violations in 20 runs (2 repeated")
+	assert.Less(t, strings.Count(summary.String(), "\n"), 15)
+	require.NoError(t, r.WriteTable(&table))
+	assert.Regexp(t, `reference-model +140`, table.String())
 }
 
 func TestHistoriesAreKept(t *testing.T) {
@@ -175,9 +181,8 @@ func TestWorstRunSpeaksForTheSwarm(t *testing.T) {
 	assert.Equal(t, judge.Safety, worst.Verdict)
 	assert.True(t, worst.Twice, "what fails is played twice")
 	var b strings.Builder
-	require.NoError(t, r.WriteTable(&b))
-	assert.Contains(t, b.String(), "FAILED SEED")
-	assert.Contains(t, b.String(), history.OracleFencing)
+	require.NoError(t, r.WriteSummary(&b))
+	assert.Contains(t, b.String(), "Seed 5 failed: safety by fencing\n  reproduce: make sim SEED=5\nFAIL: 2 of 6 runs failed")
 }
 
 // A failure that needs one kind of fault and one setting is shrunk to exactly these.

@@ -1,7 +1,6 @@
 package swarm
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -13,7 +12,7 @@ import (
 	"lockstep/sim/judge"
 )
 
-// WriteTable writes the report as text.
+// WriteTable writes statistics for each fault, oracle and coverage mark.
 func (r *Report) WriteTable(w io.Writer) error {
 	var b strings.Builder
 	r.writeRuns(&b)
@@ -22,10 +21,6 @@ func (r *Report) WriteTable(w io.Writer) error {
 	fmt.Fprintf(&b, "\nrules that applied: %d of %d\n", len(r.Rules), len(inside.Rules()))
 	fmt.Fprintf(&b, "pairs of feature and fault: %s of %s\n", number(r.Pairs.met()), number(r.Pairs.possible(r.Kinds)))
 	r.writeMarks(&b)
-	for _, lack := range r.Lacks {
-		fmt.Fprintf(&b, "too little happened: %s\n", lack)
-	}
-	r.writeFailed(&b)
 	_, err := io.WriteString(w, b.String())
 	return err
 }
@@ -92,19 +87,6 @@ func (r *Report) writeMarks(b *strings.Builder) {
 // maxMissing bounds how many unreached coverage marks are named. After a few runs most are
 // unreached, and the list would be too long to read.
 const maxMissing = 15
-
-func (r *Report) writeFailed(b *strings.Builder) {
-	dirs := map[uint64]string{}
-	for _, f := range r.Failures {
-		dirs[f.Seed] = f.Dir // the last failure of a seed has the most details
-	}
-	t := columns{{"FAILED SEED", "VERDICT", "BY", "WRITTEN DOWN IN"}}
-	for _, run := range r.Failed() {
-		t.add(fmt.Sprint(run.Seed), run.Verdict.String(), strings.Join(Oracles(run.Findings), " "), cmp.Or(dirs[run.Seed], "-"))
-	}
-	t.section(b, false, false, false, false)
-	b.WriteString("\n")
-}
 
 // Oracles returns the names of the oracles with findings, in the order of the findings.
 func Oracles(finds []judge.Finding) []string {

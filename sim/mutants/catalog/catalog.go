@@ -1,7 +1,6 @@
-// Package catalog holds the mutants: faults that somebody could make in the code, and
-// that an oracle or a test must catch. Each is a file NAME.patch, which says in plain
-// words what goes wrong, what a run needs for it to show, and who must catch it. Below
-// that comes the change to the code:
+// Package catalog holds the mutants: one deliberate bug for each protocol rule and oracle. Each is
+// a file NAME.patch, whose header describes the bug, what a run needs to expose it, and the check
+// that must catch it. The code change follows:
 //
 //	--- engine/grant.go Engine.endGrant
 //	 	context
@@ -19,35 +18,20 @@ package catalog
 
 import (
 	"embed"
-	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 	"strings"
-
-	"lockstep/linearizability/history"
 )
 
-// Canary is the mutant that acts in one run of a hundred: a swarm that reports it shows
-// that it would report other rare failures.
-const Canary = "canary"
-
-// ErrUnknown is returned for a name that no mutant has.
-var ErrUnknown = errors.New("unknown mutant")
-
-// Mutant is a fault that can be switched on in a test build.
+// Mutant is a bug that can be switched on in a test build.
 type Mutant struct {
 	Name string `json:"name"`
 	// Does says what goes wrong.
 	Does string `json:"does"`
 	// Needs says what must happen in a run to reveal the mutant.
 	Needs string `json:"needs"`
-	// Caught lists the oracles of which at least one must catch the mutant. It is empty if Test catches what no
-	// oracle can see.
-	Caught []string `json:"caught_by"`
-	// Test names the package and the test that catch a mutant which random runs hardly
-	// ever reveal. Such a mutant is not hunted. It is empty for all others.
-	Test string `json:"test,omitempty"`
+	// Check is the rule or oracle that must catch the mutant.
+	Check string `json:"caught_by"`
 
 	bodies []body
 	files  []newFile
@@ -77,28 +61,10 @@ func All() []Mutant {
 			all[i], err = parse(strings.TrimSuffix(name, ".patch"), string(text))
 		}
 		if err != nil {
-			panic(err) // TestPatchesApply finds it first
+			panic(err) // TestEachRuleAndOracleHasOneMutant finds it first
 		}
 	}
 	return all
-}
-
-// Find returns the mutant with the given name, or an ErrUnknown that lists similar names.
-func Find(name string) (Mutant, error) {
-	all := All()
-	if i := slices.IndexFunc(all, func(m Mutant) bool { return m.Name == name }); i >= 0 {
-		return all[i], nil
-	}
-	var similar []string
-	for _, m := range all {
-		if slices.ContainsFunc(strings.Split(name, "-"), func(word string) bool { return len(word) > 3 && strings.Contains(m.Name, word) }) {
-			similar = append(similar, m.Name)
-		}
-	}
-	if len(similar) > 0 {
-		return Mutant{}, fmt.Errorf("%w %q; similar ones are %s", ErrUnknown, name, strings.Join(similar, ", "))
-	}
-	return Mutant{}, fmt.Errorf("%w %q; `lockstep-sim mutants list` shows all %d", ErrUnknown, name, len(all))
 }
 
 // parse reads a patch file.
@@ -119,20 +85,13 @@ func parse(name, text string) (Mutant, error) {
 		case key == "Needs":
 			m.Needs = value
 		case key == "Caught by":
-			m.Caught = strings.Fields(value)
-		case key == "Test":
-			m.Test = value
+			m.Check = value
 		default:
-			return wrong("line %d is neither Needs, Caught by nor Test: %q", i+1, line)
+			return wrong("line %d is neither Needs nor Caught by: %q", i+1, line)
 		}
 	}
-	for _, oracle := range m.Caught {
-		if !slices.Contains(history.Oracles(), oracle) {
-			return wrong("unknown oracle %q; want one of %v", oracle, history.Oracles())
-		}
-	}
-	if m.Does == "" || m.Needs == "" || len(m.Caught) == 0 && m.Test == "" {
-		return wrong("the header needs a description, a Needs line, and a Caught by or Test line")
+	if m.Does == "" || m.Needs == "" || m.Check == "" {
+		return wrong("the header needs a description, a Needs line, and a Caught by line")
 	}
 	for line := range strings.Lines(changes) {
 		if err := m.add(line); err != nil {

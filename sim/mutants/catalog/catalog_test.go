@@ -10,27 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestPatchesApply fails when code that a mutant changes has changed itself.
-func TestPatchesApply(t *testing.T) {
-	all := All()
-	require.NotEmpty(t, all)
-	overlay, err := Weave("../../..", t.TempDir(), all)
-	require.NoError(t, err)
-	assert.Contains(t, overlay.Replace, filepath.Join("../../..", "engine", "settle.go"))
-	require.NoError(t, WeaveBounds(overlay, "../../..", t.TempDir()))
-}
-
-func TestFindNamesSimilarMutants(t *testing.T) {
-	m, err := Find("canary")
-	require.NoError(t, err)
-	require.Equal(t, Canary, m.Name)
-	_, err = Find("snapshot-torn")
-	require.ErrorIs(t, err, ErrUnknown)
-	require.ErrorContains(t, err, "snapshot-merged")
-	_, err = Find("x")
-	require.ErrorContains(t, err, "mutants list")
-}
-
 const head = "It counts one too few.\nNeeds: anything\nCaught by: reference-model\n\n"
 
 func TestWeavePutsTheChangedBodyBehindASwitch(t *testing.T) {
@@ -89,9 +68,8 @@ if probe.Active("too-few") {
 func TestPatchesAreChecked(t *testing.T) {
 	for text, want := range map[string]string{
 		"It is wrong.\n": "empty line",
-		"It is wrong.\nNeeds: x\n\n--- a.go f\n-x\n":                 "a Caught by or Test line",
-		"It is wrong.\nNeeds: x\nCaught by: ALL\n\n--- a.go f\n-x\n": "unknown oracle",
-		"It is wrong.\nNeed: x\n\n--- a.go f\n-x\n":                  "line 2",
+		"It is wrong.\nNeeds: x\n\n--- a.go f\n-x\n": "a Caught by line",
+		"It is wrong.\nNeed: x\n\n--- a.go f\n-x\n":  "line 2",
 		head:                         "changes nothing",
 		head + "-x\n":                "before the first function",
 		head + "--- a.go f\nx\n":     "must begin with a space",

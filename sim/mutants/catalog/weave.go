@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"encoding/json"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -12,12 +11,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-)
 
-// Overlay names, for files of a checkout, the files that `go build -overlay` reads instead.
-type Overlay struct {
-	Replace map[string]string `json:"Replace"`
-}
+	"lockstep/sim/overlay"
+)
 
 // Weave puts all mutants into copies of the checkout's files, which it writes below out,
 // and returns the overlay that a build needs to read them. It returns an error if a
@@ -31,8 +27,8 @@ type Overlay struct {
 //		}
 //		... the body as it is
 //	}
-func Weave(root, out string, mutants []Mutant) (Overlay, error) {
-	o := Overlay{Replace: map[string]string{}}
+func Weave(root, out string, mutants []Mutant) (overlay.Overlay, error) {
+	o := overlay.New()
 	write := func(file string, text []byte) error {
 		at := filepath.Join(out, filepath.FromSlash(file)+".txt") // no package of ./...
 		if err := os.MkdirAll(filepath.Dir(at), 0o755); err != nil {
@@ -69,15 +65,6 @@ func Weave(root, out string, mutants []Mutant) (Overlay, error) {
 	}
 	list := "package probe\n\nfunc init() { weave(" + strings.Join(names, ", ") + ") }\n"
 	return o, write("internal/probe/woven.go", []byte(list))
-}
-
-// Write stores the overlay as `go build -overlay` reads it.
-func (o Overlay) Write(file string) error {
-	text, err := json.MarshalIndent(o, "", "\t")
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(file, append(text, '\n'), 0o644)
 }
 
 type inFile struct {

@@ -1,0 +1,56 @@
+package mutants
+
+import (
+	"fmt"
+	"io"
+	"strings"
+)
+
+// Report holds one result per mutant, in the order of Config.Mutants.
+type Report struct {
+	Mutants []Result `json:"mutants"`
+}
+
+// Result is the outcome for one mutant. The fields after Caught are set only if it is true.
+type Result struct {
+	Mutant string `json:"mutant"`
+	// Check is the rule or oracle that must catch the mutant.
+	Check  string `json:"check"`
+	Caught bool   `json:"caught"`
+	// Round is the number of seeds that the search needed.
+	Round int `json:"round,omitzero"`
+	// Run holds the `lockstep-sim run` flags that select the failing plan.
+	Run     string `json:"run,omitempty"`
+	Finding string `json:"finding,omitempty"`
+}
+
+// String formats the result on one line.
+func (r Result) String() string {
+	if !r.Caught {
+		return fmt.Sprintf("SURVIVED  %s: %s did not catch it", r.Mutant, r.Check)
+	}
+	return fmt.Sprintf("caught  %s by %s in round %d (%s)", r.Mutant, r.Check, r.Round, r.Run)
+}
+
+// Survivors returns the names of the mutants that were not caught.
+func (r Report) Survivors() []string {
+	var names []string
+	for _, m := range r.Mutants {
+		if !m.Caught {
+			names = append(names, m.Mutant)
+		}
+	}
+	return names
+}
+
+// WriteSummary writes the survivors and the number of catches.
+func (r Report) WriteSummary(w io.Writer) error {
+	var b strings.Builder
+	for _, m := range r.Mutants {
+		if !m.Caught {
+			fmt.Fprintln(&b, m)
+		}
+	}
+	_, err := fmt.Fprintf(w, "%s\n%d of %d mutants caught\n", &b, len(r.Mutants)-len(r.Survivors()), len(r.Mutants))
+	return err
+}

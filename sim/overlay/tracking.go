@@ -1,0 +1,35 @@
+package overlay
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+)
+
+// untracked names the constructors of objects to which only goroutines refer, so that the census of leaks would not find them.
+var untracked = []struct{ file, object string }{
+	{"nodes/serve/caller.go", "Caller"},
+}
+
+// weaveTracking passes each of these objects to tunable.Track.
+func weaveTracking(o Overlay, root string, write func(file string, text []byte) error) error {
+	for _, u := range untracked {
+		file := filepath.Join(root, u.file)
+		source, err := os.ReadFile(cmp.Or(o.Replace[file], file))
+		if err != nil {
+			return err
+		}
+		literal := regexp.MustCompile(`(?s)&` + u.object + `\{\n.*?\n\t\}`)
+		if !literal.Match(source) {
+			return fmt.Errorf("%s has no literal of %s any more; adapt sim/overlay/tracking.go", u.file, u.object)
+		}
+		source = literal.ReplaceAll(source, []byte("tunable.Track($0)"))
+		source = regexp.MustCompile(`(?m)^package \w+`).ReplaceAll(source, []byte(`$0; import "lockstep/sim/tunable"`))
+		if err := write(u.file, source); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+// Command weave prepares a simulator build. It must run in the project's root. It writes modified
+// copies of source files and overlay.json to --out, for `go build -tags probes -overlay`.
+package main
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"lockstep/sim/mutants/catalog"
+	"lockstep/sim/overlay"
+)
+
+func main() {
+	out := flag.String("out", "bin/overlay", "directory for the changed files and overlay.json")
+	runtime := flag.String("runtime", "",
+		"also let waiting for a mutex count as idle in the runtime below this GOROOT, for the native simulator")
+	mutants := flag.Bool("mutants", false, "also apply the mutant patches")
+	flag.Parse()
+	if err := run(*out, *runtime, *mutants); err != nil {
+		fmt.Fprintln(os.Stderr, "weave:", err)
+		os.Exit(1)
+	}
+}
+
+func run(out, goroot string, mutants bool) error {
+	root, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	out, err = filepath.Abs(out)
+	if err != nil {
+		return err
+	}
+	if err := os.RemoveAll(out); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(out, 0o755); err != nil {
+		return err
+	}
+	o := overlay.New()
+	if mutants {
+		o, err = catalog.Weave(root, out, catalog.All())
+		if err != nil {
+			return err
+		}
+	}
+	if err := o.WeaveBounds(root, out); err != nil {
+		return err
+	}
+	if goroot != "" {
+		if err := o.IdleMutexes(goroot, out); err != nil {
+			return err
+		}
+	}
+	return o.Write(filepath.Join(out, "overlay.json"))
+}

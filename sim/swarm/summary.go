@@ -1,0 +1,85 @@
+package swarm
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"lockstep/linearizability/history"
+	"lockstep/sim/inside"
+)
+
+// WriteSummary writes a few lines for readers who do not know the simulator: what ran, what was
+// checked, and how to reproduce each failure. The last line starts with PASS, FAIL or INTERRUPTED.
+// It writes nothing if there were no runs.
+func (r *Report) WriteSummary(w io.Writer) error {
+	worst, found := r.Worst()
+	if !found {
+		return nil
+	}
+	var b strings.Builder
+	c := r.Counts
+	fmt.Fprintf(&b, "\nSimulated %s of cluster time in %s.\n", formatDuration(r.Virtual), formatDuration(r.Elapsed))
+	fmt.Fprintf(&b, "  Workload  %s client operations, %s locks granted\n", number(c.Operations), number(c.Grants))
+	fmt.Fprintf(&b, "  Faults    %s injected, such as crashes, partitions and clock jumps\n", number(c.Faults))
+	fmt.Fprintf(&b, "  Checked   %s\n", r.checked())
+	fmt.Fprintf(&b, "  Coverage  %d of %d protocol rules, %d of %d rare code paths\n",
+		len(r.Rules), len(inside.Rules()), len(r.Marks)-len(r.Unreached()), len(r.Marks))
+	if worst.Digest == (Digest{}) {
+		b.WriteString("  Replay    These runs were native. Only WebAssembly runs replay exactly.\n\n")
+	} else {
+		fmt.Fprintf(&b, "  Replay    These runs used WebAssembly, the only mode that replays exactly:\n            %s\n\n",
+			r.recipe.Command(worst.Seed))
+	}
+	for _, lack := range r.Lacks {
+		fmt.Fprintf(&b, "too little happened: %s\n", lack)
+	}
+	failed := r.Failed()
+	for _, run := range failed {
+		r.writeFailure(&b, run)
+	}
+	switch {
+	case len(failed) > 0:
+		fmt.Fprintf(&b, "FAIL: %d of %d runs failed (verdict=%v)\n", len(failed), len(r.Runs), worst.Verdict)
+	case len(r.Lacks) > 0:
+		fmt.Fprintf(&b, "FAIL: the runs did not cover enough (verdict=%v)\n", worst.Verdict)
+	case r.Interrupted:
+		fmt.Fprintf(&b, "INTERRUPTED: no violations in %d runs so far\n", len(r.Runs))
+	default:
+		fmt.Fprintf(&b, "PASS: no violations in %d runs (%d repeated to check determinism)\n", len(r.Runs), r.Twice)
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// checked lists the oracles that had something to check, five per line.
+func (r *Report) checked() string {
+	active := slices.DeleteFunc(history.Oracles(), func(name string) bool { return r.checks[name] == nil || r.checks[name].Checks == 0 })
+	var lines []string
+	for names := range slices.Chunk(active, 5) {
+		lines = append(lines, strings.Join(names, ", "))
+	}
+	return strings.Join(lines, ",\n            ")
+}
+
+// writeFailure writes a failed run and the best way to reproduce it. tools/scripts/hunt.sh copies
+// these lines into the nightly summary.
+func (r *Report) writeFailure(b *strings.Builder, run Run) {
+	best := Failure{Replay: r.recipe.Command(run.Seed), Exact: run.Digest != Digest{}}
+	for _, f := range r.Failures {
+		if f.Seed == run.Seed {
+			best = f // a later entry is the shrunk form of an earlier one
+		}
+	}
+	fmt.Fprintf(b, "Seed %d failed: %v", run.Seed, ClassOf(run.Verdict, run.Findings))
+	if best.Dir != "" {
+		fmt.Fprintf(b, " (plan and history in %s)", best.Dir)
+	}
+	how := "reproduce"
+	if !best.Exact {
+		how = "reproduce (seen only natively, so it may not recur)"
+	}
+	fmt.Fprintf(b, "\n  %s: %s\n", how, cmp.Or(best.Small, best.Replay))
+}
