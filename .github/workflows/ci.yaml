@@ -20,9 +20,7 @@ jobs:
         with:
           go-version: "1.26"
           check-latest: true
-      - run: .ci/bare make test
-      - run: .ci/install ci
-      - run: make --assume-old=test ci
+      - run: .ci/run
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

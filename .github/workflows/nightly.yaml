@@ -25,6 +25,9 @@ jobs:
         run: |
           sudo git config --system --add safe.directory "$PWD"
           sudo env "PATH=$PATH" make --keep-going nightly vulncheck
+      - name: new findings from fresh random input (not regressions)
+        if: always()
+        run: "! grep . bin/nightly-findings.txt"
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

@@ -23,10 +23,10 @@ func TestChecksOfTheMakefileFail(t *testing.T) {
 		args []string
 		says string
 	}{
-		"nothing is wrong":                    {[]string{"tidy-check", "MODULES=" + tidy}, ""},
-		"a module is required and not used":   {[]string{"tidy-check", "MODULES=" + untidy}, "is not tidy: run make tidy"},
-		"a sequential package has goroutines": {[]string{"race", "SEQUENTIAL=client"}, "take its package out of SEQUENTIAL"},
-		"a sequential package is gone":        {[]string{"race", "SEQUENTIAL=gone"}, "take its package out of SEQUENTIAL"},
+		"nothing is wrong":                  {[]string{"tidy-check", "MODULES=" + tidy}, ""},
+		"a module is required and not used": {[]string{"tidy-check", "MODULES=" + untidy}, "is not tidy: run make tidy"},
+		"no fuzzer matches":                 {[]string{"fuzz", "RUN=Missing"}, "no fuzzer matches"},
+		"a build fails":                     {[]string{"service", "GO_BUILD=go build -bad"}, "flag provided but not defined"},
 		"the engine's tests are gone": {
 			[]string{"cover", "COVERED=./engine/logtime", "RUN=^$", "BIN=" + t.TempDir()}, "engine coverage: 0.0 %",
 		},
@@ -59,8 +59,8 @@ func TestReportsOfTests(t *testing.T) {
 		"what cannot be compiled":   {"broken", "TINY=", []string{"undefined: missing"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cmd := exec.CommandContext(t.Context(), "make", "probes", "CI=true", "RUN=", "BIN="+t.TempDir(), c.setting,
-				"PROBED_PACKAGES=./internal/skips/testdata/"+c.folder)
+			cmd := exec.CommandContext(t.Context(), "make", "unit-short", "CI=true", "RUN=", "BIN="+t.TempDir(), c.setting,
+				"UNIT_PACKAGES=./internal/skips/testdata/"+c.folder)
 			out, err := cmd.CombinedOutput()
 			require.Error(t, err, "%s", out)
 			for _, text := range c.says {
@@ -70,21 +70,29 @@ func TestReportsOfTests(t *testing.T) {
 	}
 }
 
-// The table in docs/testing.md names each part of the gate and of the nightly run.
-func TestPartsOfTheGateAreDocumented(t *testing.T) {
+// The table in docs/testing.md names each part of each tier.
+func TestTiersAreDocumented(t *testing.T) {
 	chdirToRoot(t)
 	makefile, err := os.ReadFile("Makefile")
 	require.NoError(t, err)
 	page, err := os.ReadFile("docs/testing.md")
 	require.NoError(t, err)
-	_, table, _ := strings.Cut(string(page), "\n## What runs where\n")
+	_, table, _ := strings.Cut(string(page), "\n## Test tiers\n")
 	table, _, _ = strings.Cut(table, "\n## ")
-	rules := regexp.MustCompile(`(?m)^(?:ci|nightly-\w+): (.+) ##`).FindAllStringSubmatch(string(makefile), -1)
-	require.Len(t, rules, 4)
-	for _, rule := range rules {
-		for part := range strings.FieldsSeq(rule[1]) {
-			assert.Contains(t, table, "`"+part+"`")
-		}
+	parts := regexp.MustCompile(` ([a-z0-9-]+):\d+[mh]\b`).FindAllStringSubmatch(string(makefile), -1)
+	require.NotEmpty(t, parts)
+	for _, part := range parts {
+		assert.Contains(t, table, "`"+part[1]+"`")
+	}
+}
+
+// A stale mutant patch must not break the everyday targets.
+func TestOnlyMutantTargetsApplyPatches(t *testing.T) {
+	chdirToRoot(t)
+	for targets, want := range map[string]bool{"sim sim-ci wasip1 plans hunt chaos tla-trace": false, "mutant-guest": true} {
+		out, err := exec.CommandContext(t.Context(), "make", strings.Fields("--dry-run "+targets)...).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		assert.Equal(t, want, strings.Contains(string(out), "--mutants"), targets)
 	}
 }
 
@@ -92,10 +100,10 @@ func TestPartsOfTheGateAreDocumented(t *testing.T) {
 // takes the simulator's place.
 func TestHuntGoesOnWithoutTheNativeProgram(t *testing.T) {
 	chdirToRoot(t)
-	out, err := exec.CommandContext(t.Context(), "make", "hunt", "-o", "build", "-o", "guest",
-		"TIME=3m", "GO=false", "SIM=echo", "BIN="+t.TempDir(), "FUZZED_PACKAGES=./docs/").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "make", "hunt", "-o", "simulator", "-o", "guest",
+		"TIME=3m", "GO=false", "SIM=echo", "BIN="+t.TempDir()).CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	assert.Contains(t, string(out), "the native simulator does not build: playing in the guest, which is slower\nhunt --time 3m\n")
+	assert.Contains(t, string(out), "the native build failed; searching in WebAssembly, which is slower\nhunt --time 3m\n")
 }
 
 // module makes a module without any import.

@@ -1,0 +1,26 @@
+##@ Benchmarks (COUNT=3 repetitions)
+
+.PHONY: bench bench-http bench-federation bench-peers bench-go sim-bench
+
+bench-http bench-federation: export LOCKSTEP_E2E_BIN := $(abspath $(BIN))
+
+bench: service ## acquire/release throughput of a local cluster, followed by bench-http
+	$(BIN)/lockstep bench --cluster-binary $(BIN)/lockstepd --runs $(COUNT)
+	@$(MAKE) bench-http
+
+bench-http: service ## server CPU cost of the JSON API and the native protocol (Linux)
+	$(GO) test -run '^$$' -bench HTTPCost -benchtime $(COUNT)x ./e2e
+
+bench-federation: service ## scaling to 2 and 4 clusters, and the pause during a move (Linux, as root)
+	$(GO) test -run '^$$' -bench Federation -benchtime 1x -count $(COUNT) -timeout 60m ./e2e
+
+# A separate module keeps etcd and Redis out of the product's dependencies.
+bench-peers: release ## compare with etcd and Redis; needs redis-server (PEERS_ARGS=--help)
+	cd internal/tools/peers && $(GO) build -o $(abspath $(BIN))/peers .
+	$(BIN)/peers --lockstepd $(BIN)/release/lockstepd --json $(BIN)/peers.json --picture $(BIN)/peers.svg $(PEERS_ARGS)
+
+bench-go: ## Go microbenchmarks (RUN=regexp)
+	$(GO) test -run '^$$' -bench '$(or $(RUN),.)' -benchmem -timeout 30m ./engine/... ./transport/... ./nodes/... ./client/...
+
+sim-bench: simulator guest ## simulator speed on one core
+	@$(SIM) bench --runs $(COUNT) $(SIM_ARGS)

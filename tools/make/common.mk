@@ -1,0 +1,66 @@
+# Settings and tools that the other files share.
+
+SHELL := /bin/bash
+.SHELLFLAGS := -eu -o pipefail -c
+.DEFAULT_GOAL := help
+.DELETE_ON_ERROR:
+# Each target uses all cores, and tests with real clocks must not compete with the compiler.
+.NOTPARALLEL:
+MAKEFLAGS += --no-print-directory
+
+GO    ?= go
+BIN   := bin
+DATA  ?= $(or $(LOCKSTEP_DATA),./data)
+NODES ?= 3
+COUNT ?= 3
+
+# A commit after the release tag has a version such as 0.1.0-5-gabc.
+VERSION ?= $(patsubst v%,%,$(shell git describe --tags --match v$(RELEASE) --dirty 2>/dev/null || echo $(RELEASE)))
+LDFLAGS := -s -w -X lockstep/internal/version.version=$(VERSION)
+# No -trimpath, so that binaries share the build cache with `go test`.
+GO_BUILD := $(GO) build -ldflags '$(LDFLAGS)'
+
+SCRIPTS := GO='$(GO)' BIN='$(abspath $(BIN))' tools/scripts
+COMPILE := tools/scripts/compile.sh
+TIER = exec $(BIN)/tier -make '$(MAKE)' -name $@ -skip '$(SKIP)' -findings '$(abspath $(BIN))/$@-findings.txt'
+HELP := awk -F ':.*\#\# ' '/^\#\#@ / { print "\n" substr($$0, 5) } /^[a-z0-9-]+:.*\#\# / { printf "  %-17s %s\n", $$1, $$2 }'
+
+# Trade memory for speed in compilers, linters and unit tests. Node processes keep Go's default.
+unit-short unit properties hunt-properties race race-all cover alerts wazero wasip1: export GOGC ?= 400
+lint generate fuzz release dist: export GOGC ?= 400
+
+# Fail on an empty list; otherwise go test would silently test the root package.
+nonempty = $(or $(strip $2),$(error found no $1))
+
+%/node_modules/.package-lock.json: %/package.json %/package-lock.json
+	cd $* && npm ci --ignore-scripts --no-audit --no-fund
+
+# These tools take minutes to compile, so they are installed prebuilt where possible.
+TOOLS := $(BIN)/tools/$(basename $(shell $(GO) env GOVERSION))
+BUF := $(TOOLS)/buf/1.66.0/bin/buf
+LINTER := $(TOOLS)/golangci-lint/2.12.2/bin/golangci-lint
+GORELEASER := $(TOOLS)/goreleaser/2.11.2/bin/goreleaser
+HELM := $(TOOLS)/kubernetes-helm/4.2.0/bin/helm
+$(BUF): SOURCE := github.com/bufbuild/buf/cmd/buf
+$(LINTER): SOURCE := github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+$(GORELEASER): SOURCE := github.com/goreleaser/goreleaser/v2
+$(HELM): SOURCE := helm.sh/helm/v4/cmd/helm
+$(BUF) $(LINTER) $(GORELEASER) $(HELM):
+	@$(SCRIPTS)/install-tool.sh '$(abspath $(@D)/..)' $(SOURCE)
+
+# Installs conda-forge packages next to the target. Without micromamba, tests search the PATH instead.
+CONDA_INSTALL = rm -rf '$(abspath $(@D)/..)'; ! command -v micromamba > /dev/null || \
+  micromamba create --quiet --yes --prefix '$(abspath $(@D)/..)' --override-channels -c conda-forge
+
+##@ Partial builds
+
+.PHONY: service simulator tier
+
+service: ## build only lockstepd and lockstep
+	@$(COMPILE) 'lockstepd and lockstep' $(GO_BUILD) -v -o $(BIN)/ ./cmd/lockstepd ./cmd/lockstep
+
+simulator: ## build only lockstep-sim
+	@$(COMPILE) lockstep-sim $(GO_BUILD) -v -o $(BIN)/ ./cmd/lockstep-sim
+
+tier:
+	@$(GO) build -o $(BIN)/ ./tools/tier

@@ -1,0 +1,37 @@
+##@ Static checks and generated files
+
+# The linter caches findings by absolute path, and another checkout's paths match no exclusion.
+lint fmt: export GOLANGCI_LINT_CACHE := $(abspath $(BIN))/lint$(CURDIR)
+
+MODULES = $(call nonempty,modules,$(dir $(shell git ls-files '*go.mod')))
+
+.PHONY: proto-lint mypy tidy tidy-check generate-check page page-check windows
+
+proto-lint: $(BUF)
+	$(BUF) lint
+	@for schema in api/testdata/releases/*/schema.binpb.gz; do $(BUF) breaking --against $$schema; done
+
+mypy: ## type-check the Python client
+	cd client/python && mypy --strict --cache-dir '$(abspath $(BIN))/mypy' lockstep tests
+
+tidy: ## run go mod tidy in every module, and derive sim/guest.mod
+	@for module in $(MODULES); do (cd "$$module" && $(GO) mod tidy); done
+	@cp go.mod sim/guest.mod && cp go.sum sim/guest.sum
+	@$(GO) mod edit -replace go.etcd.io/bbolt=./sim/stubs/bbolt -replace github.com/coreos/etcd=./sim/stubs/etcd sim/guest.mod
+
+tidy-check:
+	@for module in $(MODULES); do (cd "$$module" && $(GO) mod tidy -diff) || { echo "$$module is not tidy: run make tidy"; exit 1; }; done
+
+generate-check: generate ## fail if the generated code is stale
+	@git diff --exit-code --stat -- api '*.gen.go' && [ -z "$$(git ls-files --others --exclude-standard -- api '*.gen.go')" ] || \
+	  { echo 'generated code is stale: commit the output of make generate'; exit 1; }
+
+page: gateway/page/node_modules/.package-lock.json $(BUF) ## format, type-check and bundle the web UI
+	$(BUF) generate --template gateway/page/buf.gen.yaml
+	cd gateway/page && npx prettier --log-level warn --write build.mjs src test '!src/gen' && npx tsc && node build.mjs
+
+page-check: page ## fail if the web UI bundle is stale
+	@git diff --exit-code --stat -- gateway/page || { echo 'the web UI bundle is stale: commit the output of make page'; exit 1; }
+
+windows: ## check that the Go client compiles for Windows
+	GOOS=windows $(GO) build -gcflags='all=-N -l -dwarf=false' $(filter-out %/clienttest,$(shell $(GO) list ./client/...))

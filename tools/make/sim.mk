@@ -1,0 +1,86 @@
+##@ Simulator (SIM_ARGS passes flags to lockstep-sim)
+
+SIM    := $(BIN)/lockstep-sim
+GUEST  := $(BIN)/guest.wasm
+NATIVE := $(BIN)/world.test
+
+# By default, `make sim` starts runs for a fixed time, and leaves out TLS, which makes a run about
+# three times slower.
+SIM_COMMAND = $(if $(SEED),run --seed $(SEED),swarm $(if $(SEEDS),--seeds $(SEEDS),--within 75s --transport plain --no-gates))
+
+.PHONY: guest native chaos-node wasip1 sim-ci plans hunt sim-coverage reaches admit holds history wazero chaos-plans
+.PHONY: mutants mutants-tla mutants-chaos mutant-guest mutation
+
+guest: ## build the simulation for WebAssembly, where runs replay exactly
+	@$(SCRIPTS)/build-sim.sh guest
+
+native: ## build it as native code: four times faster, but runs do not replay exactly
+	@$(SCRIPTS)/build-sim.sh native
+
+chaos-node:
+	@$(SCRIPTS)/build-sim.sh node
+
+WASIP1_PACKAGES = $(shell $(GO) list ./engine/... ./api/... ./transport/... ./nodes/... ./client/... | grep -v '^lockstep/nodes/disk')
+wasip1: guest ## check that the core packages compile for WebAssembly
+	@GOOS=wasip1 GOARCH=wasm $(GO) build -modfile=sim/guest.mod -tags probes -trimpath -overlay $(BIN)/overlay/guest/overlay.json \
+	  $(call nonempty,core packages,$(WASIP1_PACKAGES))
+
+# Seed 8 uses QUIC and seed 9 is a federation. Seed 5 runs twice.
+sim-ci: simulator guest ## run six fixed seeds, and check determinism
+	@$(SIM) swarm --from 5 --seeds 6 --no-gates --shrink-for 1m $(SIM_ARGS)
+
+plans: simulator guest ## run every stored plan once
+	@$(SIM) plans $(SIM_ARGS)
+
+hunt: simulator guest ## search fresh seeds for failures (TIME=5m)
+	@$(MAKE) native || echo 'the native build failed; searching in WebAssembly, which is slower'
+	@tools/scripts/hunt.sh $(SIM) hunt --time $(or $(TIME),5m) $(SIM_ARGS)
+
+# Any 16 consecutive seeds include all four transports.
+sim-coverage: simulator guest native ## check determinism on every transport, then search until every fault and mark is covered
+	@$(SIM) swarm --from 1 --seeds 16 --again 1 --no-gates $(SIM_ARGS)
+	@$(SIM) swarm --native $(NATIVE) --seeds 300 --coverage --extra-seeds 2700 --details \
+	  --except-marks-of sim/testdata/plans,chaos/plan/directed $(SIM_ARGS)
+
+reaches: simulator guest ## check that stored plans reach the coverage marks that they claim
+	@$(SIM) plans --claims $(SIM_ARGS)
+
+admit: simulator guest ## check that a new plan reaches its marks in 10 of 20 schedules (FILE=my.plan)
+	@$(SIM) plans --admit $(FILE) $(SIM_ARGS)
+
+holds: simulator native ## run 100,000 holds with clock drift at the limit, and some beyond it
+	@$(SIM) swarm --native $(NATIVE) --scene rates-at-bound --from 1 --seeds 42 --no-shrink --details $(SIM_ARGS)
+	@$(SIM) swarm --native $(NATIVE) --scene rates-beyond --from 1 --seeds 4 --no-shrink --details $(SIM_ARGS)
+
+history: simulator ## check a stored history and render its timeline (FILE=run.jsonl, PAGE=run.html)
+	@$(SIM) check '$(or $(FILE),$(error usage: make history FILE=run.jsonl))' --page '$(or $(PAGE),$(basename $(FILE)).html)' $(SIM_ARGS)
+
+WAZERO_TEST := ^TestBuildsOfTheHostAgree$$
+wazero: export LOCKSTEP_GUEST := $(abspath $(GUEST))
+wazero: guest ## check that the pure-Go WebAssembly runtime agrees with Wasmtime
+	@{ $(GO_TEST) -tags wazero ./sim/host && $(GO_TEST) -count=1 -timeout 15m -run '$(WAZERO_TEST)' ./cmd/lockstep-sim; } | $(REPORT)
+
+chaos-plans: simulator chaos-node ## run the stored plans for real processes
+	@for plan in sim/testdata/chaos/*.plan; do $(SIM) chaos --strict --plan $$plan; done
+
+##@ Mutants (no other target applies the patches)
+
+mutants: export LOCKSTEP_MUTANT_WORLD := $(abspath $(BIN))/mutants/world.test
+mutants: simulator ## check that each rule and oracle catches its mutant (RUN=regexp, SHARD=3/7)
+	@$(SCRIPTS)/build-sim.sh native --mutants
+	@$(GO_TEST) -count=1 -run '^TestWithMutants$$' ./cmd/lockstep-sim | $(REPORT)
+	@$(SIM) mutants --native "$$LOCKSTEP_MUTANT_WORLD" --run '$(RUN)' --shard $(or $(SHARD),1/1) $(SIM_ARGS)
+
+mutants-tla: simulator mutant-guest tla-checker ## check that trace validation rejects runs with a mutant
+	@LOCKSTEP_GUEST=$(BIN)/mutants/guest.wasm node tla/mutants.mjs --sim $(SIM) --out $(BIN)/tla-mutants
+
+mutants-chaos: simulator ## check that the oracles catch a mutant in real processes
+	@$(SCRIPTS)/build-sim.sh node --mutants
+	@$(SCRIPTS)/mutants-chaos.sh
+
+mutant-guest: ## build the WebAssembly simulation for lockstep-sim --with-mutant
+	@$(SCRIPTS)/build-sim.sh guest --mutants
+
+mutation: simulator ## measure how many mechanical code changes are detected (SAMPLE=50, SEED, TIME, RUN)
+	@exec $(SIM) mutation $(if $(SAMPLE),--sample $(SAMPLE)) $(if $(SEED),--seed $(SEED)) $(if $(TIME),--time $(TIME)) \
+	  $(if $(RUN),--run '$(RUN)') $(SIM_ARGS)

@@ -1,0 +1,102 @@
+##@ Tests (RUN=regexp selects tests)
+
+# CI=true fixes rapid's random cases, and shuffles the tests with a fixed seed. Other runs do not
+# shuffle, because that would disable Go's test cache. `make lint` runs go vet.
+GO_TEST = $(if $(CI),RAPID_SEED=1) $(GO) test -json -vet=off $(if $(CI),-shuffle=1) $(if $(RUN),-run '$(RUN)')
+E2E = LOCKSTEP_E2E_BIN='$(abspath $(BIN))' $(GO_TEST) -count=1 -timeout 30m
+
+# REPORT formats the output of GO_TEST and lists the skipped tests. It fails if no test ran, and with
+# STRICT=1 also if a test lacked a dependency. gotestsum is built first, because `go test` fails if
+# its pipe stays unread for too long.
+REPORT = $(shell $(GO) tool -modfile=internal/tools/go.mod -n gotestsum) \
+  --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile $(BIN)/$@.json --raw-command -- cat && \
+  $(GO) run ./internal/skips $(if $(STRICT),-strict) < $(BIN)/$@.json
+
+UNIT_PACKAGES = $(call nonempty,unit packages,$(shell $(GO) list ./... | grep -v '^lockstep/e2e'))
+PROPERTY_PACKAGES = $(call nonempty,property tests,$(sort $(dir $(shell grep -rl --include='*_test.go' '^func TestProp' .))))
+
+.PHONY: unit-short smoke unit properties hunt-properties race race-all cover fuzz alerts
+.PHONY: e2e e2e-ci languages redis-clients redis-failover kubernetes browser screenshots
+
+unit-short: ## the quick unit tests
+	@$(GO_TEST) -short -timeout 10m $(UNIT_PACKAGES) | $(REPORT)
+
+smoke: service ## the quick end-to-end tests
+	@$(E2E) -short ./e2e/... | $(REPORT)
+
+unit: export LOCKSTEP_GUEST = $(abspath $(GUEST))
+unit: guest ## all unit tests, including the slow ones
+	@{ $(GO_TEST) -timeout 15m -skip '$(WAZERO_TEST)' $(UNIT_PACKAGES) && $(GO_TEST) -tags probes ./internal/probe; } | $(REPORT)
+
+properties: ## the engine's long property tests, against both of its models
+	@$(GO_TEST) -timeout 10m -run '^TestProp' ./engine ./sim/modeltest | $(REPORT)
+
+hunt-properties: ## all property tests with fresh random cases (SEED=n replays)
+	@$(SCRIPTS)/hunt-properties.sh '$(SEED)' $(PROPERTY_PACKAGES)
+
+# -cpu 1, because the race detector crashes if two processors run timers of one synctest bubble
+# (go.dev/issue/78156). It still finds races: the two accesses only need to be unordered.
+race: RACED = ./nodes/... ./client/... ./transport/... ./gateway/... ## the race detector on nodes, client, transport and gateway
+race-all: RACED = $(UNIT_PACKAGES) ## the race detector on all packages
+race race-all:
+	@$(SCRIPTS)/race-module.sh
+	@$(GO_TEST) -short -race -cpu 1 -modfile $(BIN)/race/go.mod -timeout 20m $(RACED) | $(REPORT)
+
+COVERED := ./engine/...
+cover: ## fail if the engine's statement coverage is below 90%
+	@mkdir -p $(BIN)
+	$(GO) test -vet=off -count=1 -coverprofile=$(BIN)/engine.cover -coverpkg=$(COVERED) -run '$(RUN)' $(COVERED)
+	@$(GO) tool cover -func=$(BIN)/engine.cover | awk '/^total:/ { share = $$3 + 0 } \
+	  END { printf "engine coverage: %.1f %% of statements (at least 90 %%)\n", share; exit share < 90 }'
+
+fuzz: ## run each fuzzer (TIME=10s, SHARD=3/7)
+	@$(SCRIPTS)/fuzz.sh '$(or $(TIME),10s)' '$(RUN)' '$(or $(SHARD),1/1)'
+
+# Prometheus is large and the test is short, so it is compiled without optimizations.
+alerts: ## test the alert rules and the dashboard
+	@cd internal/tools/alerts && $(GO_TEST) -gcflags='all=-N -l -dwarf=false' -gcflags=std= -count=1 ./... | (cd '$(CURDIR)' && $(REPORT))
+
+# Debian 12 has no OpenTelemetry SDK for Python.
+OTEL_VERSION := 1.40.0
+OTEL_PYTHON := $(TOOLS)/opentelemetry/$(OTEL_VERSION)/bin/python3
+$(OTEL_PYTHON):
+	@$(CONDA_INSTALL) opentelemetry-{sdk,exporter-otlp-proto-http}==$(OTEL_VERSION)
+
+e2e: export LOCKSTEP_E2E_OTEL_PYTHON := $(abspath $(OTEL_PYTHON))
+e2e: service $(OTEL_PYTHON) $(HELM) ## all end-to-end tests, with real databases and application servers
+	@PATH="$$PATH:$(abspath $(dir $(HELM)))" $(E2E) ./e2e/... | $(REPORT)
+
+e2e-ci: STRICT := 1
+e2e-ci: service ## the end-to-end tests for CI: curl, Python, leader kills, an upgrade, the CLI
+	@$(E2E) -run 'Readme|ServesHTTP|Curl|LeaderKilled|Upgrade|CommandLine$$' -skip '/docs' ./e2e | $(REPORT)
+
+languages: service ## run every example in docs/languages.md; needs cargo and dotnet
+	@LOCKSTEP_E2E_ALL_LANGUAGES=1 $(E2E) -run '^TestExamplesOfEveryLanguage$$' ./e2e | $(REPORT)
+
+redis-clients redis-failover browser screenshots: export LOCKSTEP_E2E_BIN := $(abspath $(BIN))
+
+# A separate module keeps Redis libraries out of the product's dependencies.
+FAILOVER := internal/tools/failover
+redis-clients: service $(FAILOVER)/node_modules/.package-lock.json ## test Redis lock libraries while nodes fail
+	@cd $(FAILOVER) && $(GO_TEST) -count=1 -parallel 3 -short | (cd '$(CURDIR)' && $(REPORT))
+
+redis-failover: service $(FAILOVER)/node_modules/.package-lock.json ## compare failover with Redis Sentinel (COUNT=3)
+	@cd $(FAILOVER) && $(GO) test -vet=off -count=1 -parallel 2 -timeout 2h -run UnderLocks -runs $(COUNT)
+
+KUBERNETES := $(TOOLS)/kubernetes/1.34.3
+$(KUBERNETES)/bin/kube-apiserver:
+	@$(CONDA_INSTALL) kubernetes-{server,client}==$(notdir $(KUBERNETES)) etcd==3.4.16 coredns==1.8.4 kubernetes-helm==4.2.0
+
+kubernetes: export LOCKSTEP_E2E_KUBERNETES := $(abspath $(BIN))/kubernetes
+kubernetes: export PATH := $(abspath $(KUBERNETES))/bin:$(PATH)
+kubernetes: service $(KUBERNETES)/bin/kube-apiserver ## test the Helm chart on a real control plane (as root)
+	@hash kube-{apiserver,controller-manager,scheduler,proxy} kubectl etcd coredns helm || \
+	  { echo 'install the missing binaries, or micromamba to fetch them'; exit 1; }
+	@rm -rf "$$LOCKSTEP_E2E_KUBERNETES"
+	@$(E2E) -parallel 3 -exec '$(abspath e2e/kubernetes/testdata/control-plane.sh)' ./e2e/kubernetes | $(REPORT)
+
+browser: service gateway/page/node_modules/.package-lock.json ## test the web UI in headless Chromium
+	cd gateway/page && node --test --test-concurrency=1 --test-reporter=spec test/*.test.mjs
+
+screenshots: service gateway/page/node_modules/.package-lock.json ## save screenshots of the web UI in bin/screenshots
+	cd gateway/page && node test/screenshots.mjs '$(abspath $(BIN))/screenshots'

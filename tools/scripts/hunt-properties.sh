@@ -1,0 +1,14 @@
+#!/usr/bin/env bash
+# Usage: hunt-properties.sh SEED PACKAGE...
+# Runs the property tests with the given seed, or with a fresh one if SEED is empty.
+set -euo pipefail
+
+seed=${1:-$((RANDOM << 30 | RANDOM << 15 | RANDOM))}
+shift
+log=$(mktemp)
+trap 'rm "$log"' EXIT
+
+RAPID_SEED=$seed "$GO" test -vet=off -count=1 -run '^TestProp' "$@" | tee "$log" && exit
+failed=$(grep -oE '^--- FAIL: [[:alnum:]_]+' "$log" | sed 's/.* //' | xargs) # a build error exits here
+"$(dirname "$0")/finding.sh" "$failed failed
+  reproduce: make hunt-properties SEED=$seed"

@@ -1,0 +1,176 @@
+//go:build unix
+
+// Command tier runs make targets in order, each with a time limit, and prints a timing summary.
+//
+//	tier -name ci -findings bin/ci-findings.txt lint:20m sim-ci:20m
+//
+// It continues after a failure, and exits with 1 if any target failed or timed out.
+//
+// A target that searches with fresh random input appends its failures to the file $TIER_FINDINGS
+// instead of failing. Such a bug is usually older than the commit under test, so the summary lists
+// it separately from regressions.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// stopTimeout is how long a target may take to exit after SIGTERM.
+const stopTimeout = 10 * time.Second
+
+type status string
+
+const (
+	passed      status = "ok"
+	newFinding  status = "NEW FINDING"
+	skipped     status = "skipped"
+	failed      status = "FAILED"
+	timedOut    status = "TIMED OUT"
+	interrupted status = "interrupted"
+)
+
+// part is one make target and its result.
+type part struct {
+	target      string
+	limit, took time.Duration
+	status      status
+}
+
+type tier struct {
+	name, makePath, findingsFile string
+	skip                         []string
+	out                          io.Writer
+}
+
+func main() {
+	t := tier{out: os.Stdout}
+	flag.StringVar(&t.name, "name", "tier", "tier name for the summary")
+	flag.StringVar(&t.makePath, "make", "make", "the make binary")
+	flag.StringVar(&t.findingsFile, "findings", "findings.txt", "file for new findings; it is overwritten")
+	skip := flag.String("skip", "", "comma-separated targets to skip")
+	flag.Parse()
+	t.skip = strings.Split(*skip, ",")
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+	err := t.run(ctx, flag.Args())
+	stop()
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "make %s failed: %v\n", t.name, err)
+		os.Exit(1)
+	}
+}
+
+// run runs the parts in args, which have the form TARGET:LIMIT.
+func (t tier) run(ctx context.Context, args []string) error {
+	var parts []*part
+	for _, arg := range args {
+		target, text, _ := strings.Cut(arg, ":")
+		limit, err := time.ParseDuration(text)
+		if err != nil {
+			return fmt.Errorf("%q: want TARGET:LIMIT, such as lint:10m", arg)
+		}
+		parts = append(parts, &part{target: target, limit: limit})
+	}
+	if err := os.WriteFile(t.findingsFile, nil, 0o644); err != nil {
+		return err
+	}
+	var findings []byte
+	for _, p := range parts {
+		start := time.Now()
+		p.status = t.runPart(ctx, p)
+		p.took = time.Since(start).Round(time.Second)
+		all, err := os.ReadFile(t.findingsFile)
+		if err != nil {
+			return err
+		}
+		if p.status == passed && len(all) > len(findings) {
+			p.status = newFinding
+		}
+		findings = all
+	}
+	return t.summarize(parts, findings)
+}
+
+func (t tier) runPart(ctx context.Context, p *part) status {
+	if slices.Contains(t.skip, p.target) {
+		return skipped
+	}
+	if ctx.Err() != nil {
+		return interrupted
+	}
+	fmt.Fprintf(t.out, "\n==> make %s\n", p.target)
+	limited, cancel := context.WithTimeout(ctx, p.limit)
+	defer cancel()
+	cmd := exec.CommandContext(limited, t.makePath, p.target)
+	cmd.Env = append(os.Environ(), "TIER_FINDINGS="+t.findingsFile)
+	cmd.Stdout, cmd.Stderr = t.out, t.out
+	// Signal the whole process group, so that test binaries do not outlive make.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
+	cmd.WaitDelay = stopTimeout
+	if err := cmd.Start(); err != nil {
+		fmt.Fprintln(t.out, err)
+		return failed
+	}
+	err := cmd.Wait()
+	if limited.Err() != nil {
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the group is usually gone already
+	}
+	switch {
+	case err == nil:
+		return passed
+	case ctx.Err() != nil:
+		return interrupted
+	case limited.Err() != nil:
+		return timedOut
+	}
+	return failed
+}
+
+// summarize prints the results, and returns an error that names the parts to rerun, if any.
+func (t tier) summarize(parts []*part, findings []byte) error {
+	const row = "%-16s %8v %8v  %s\n"
+	fmt.Fprintf(t.out, "\n"+row, "PART", "TIME", "LIMIT", "RESULT")
+	var total time.Duration
+	var rerun []string
+	for _, p := range parts {
+		fmt.Fprintf(t.out, row, p.target, p.took, p.limit, p.status)
+		total += p.took
+		if p.status == failed || p.status == timedOut || p.status == interrupted {
+			rerun = append(rerun, p.target)
+		}
+	}
+	fmt.Fprintf(t.out, "%-16s %8v\n\n", "total", total)
+	if len(findings) > 0 {
+		fmt.Fprintf(t.out, "New findings from fresh random input (saved in %s):\n%s\n", t.findingsFile, findings)
+	}
+	switch {
+	case len(rerun) > 0:
+		return fmt.Errorf("rerun the affected parts with: make %s", strings.Join(append(rerun, tierVariables()...), " "))
+	case len(findings) > 0:
+		fmt.Fprintf(t.out, "make %s found no regressions, but the new findings must be investigated\n", t.name)
+	default:
+		fmt.Fprintf(t.out, "make %s passed\n", t.name)
+	}
+	return nil
+}
+
+// tierVariables returns the make variables that a part needs to run as it did inside the tier.
+func tierVariables() []string {
+	var variables []string
+	for _, name := range []string{"CI", "STRICT", "SHARD"} {
+		if value := os.Getenv(name); value != "" {
+			variables = append(variables, name+"="+value)
+		}
+	}
+	return variables
+}

@@ -1,0 +1,75 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/internal/testenv"
+)
+
+const makefile = `
+good: ; @true
+bad: ; @false
+hung: ; @sleep 600
+search: ; @"$$SCRIPTS/hunt.sh" sh -c 'echo "Seed 7 failed: safety"; exit 10'
+broken-search: ; @"$$SCRIPTS/hunt.sh" sh -c 'echo "Seed 7 failed: safety"; exit 66'
+empty-search: ; @"$$SCRIPTS/hunt.sh" sh -c 'exit 14'
+`
+
+func newTier(t *testing.T, out io.Writer) tier {
+	t.Helper()
+	scripts, err := filepath.Abs("../scripts")
+	require.NoError(t, err)
+	t.Setenv("SCRIPTS", scripts)
+	t.Setenv("MAKEFLAGS", "")
+	t.Setenv("TIER_FINDINGS", "")
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.WriteFile("Makefile", []byte(makefile), 0o600))
+	require.NoError(t, os.WriteFile("findings.txt", []byte("from an earlier run"), 0o600))
+	return tier{name: "all", makePath: testenv.Program(t, "make"), findingsFile: "findings.txt", skip: []string{"unwanted"}, out: out}
+}
+
+func TestTier(t *testing.T) {
+	for _, c := range []struct{ parts, output, err string }{
+		{"good:1m unwanted:1m", `good .* ok\nunwanted .* skipped\ntotal .*\n\nmake all passed`, ""},
+		{"bad:1m good:1m", `bad .* FAILED\ngood .* ok`, "make bad"},
+		{"hung:500ms good:1m", `hung .* TIMED OUT\ngood .* ok`, "make hung"},
+		{"search:1m good:1m", `(?s)NEW FINDING\ngood .* ok\n.*Seed 7 failed: safety.*must be investigated`, ""},
+		{"search:1m bad:1m", `(?s)FAILED.*Seed 7 failed`, "make bad"},
+		{"broken-search:1m empty-search:1m", `FAILED`, "make broken-search empty-search"},
+		{"good", `^$`, "want TARGET:LIMIT"},
+	} {
+		t.Run(c.parts, func(t *testing.T) {
+			var out strings.Builder
+			err := newTier(t, &out).run(t.Context(), strings.Fields(c.parts))
+			assert.Regexp(t, c.output, out.String())
+			if c.err == "" {
+				assert.NoError(t, err)
+			} else {
+				assert.ErrorContains(t, err, c.err)
+			}
+		})
+	}
+}
+
+func TestInterruptedTierFails(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	require.ErrorContains(t, newTier(t, io.Discard).run(ctx, []string{"good:1m"}), "make good")
+}
+
+func TestFindingFailsOutsideATier(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), newTier(t, io.Discard).makePath, "search").CombinedOutput()
+	require.Error(t, err)
+	assert.Contains(t, string(out), "NEW FINDING: Seed 7 failed")
+}
