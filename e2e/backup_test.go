@@ -63,6 +63,7 @@ func takers(t *testing.T, c *harness.Cluster, highest *atomic.Uint64) (stop func
 // TestOneBackupIsRestoredTwice loses all disks under load, and restores the same backup each time. Tokens
 // rise above everything that was ever issued.
 func TestOneBackupIsRestoredTwice(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	var highest atomic.Uint64
@@ -130,6 +131,7 @@ func TestOneBackupIsRestoredTwice(t *testing.T) {
 // TestNodesWriteBackups runs a cluster whose nodes write backups by themselves, first to a directory that
 // does not exist yet.
 func TestNodesWriteBackups(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "backups")
 	c := harness.StartCluster(t, harness.Options{Serve: []string{"--backup-directory", dir, "--backup-every", "1s", "--backup-keep", "2"}})
 	code, out := c.Run(t, "status")
@@ -170,6 +172,7 @@ func TestNodesWriteBackups(t *testing.T) {
 
 // A supervisor starts all nodes on empty volumes. Only n2 has something left of the cluster.
 func TestEmptyNodesWaitBesideTracesOfTheirCluster(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "restarts nodes many times")
 	for _, trace := range []string{"backup", "audit"} {
 		t.Run(trace, func(t *testing.T) {
@@ -241,6 +244,7 @@ func TestEmptyNodesWaitBesideTracesOfTheirCluster(t *testing.T) {
 }
 
 func TestRestoreBringsBackRevokedPasswords(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "restarts a node")
 	c := harness.StartCluster(t, harness.Options{Nodes: 1, Redis: true})
 	run, node, file := operating(t, c), c.Nodes[0], filepath.Join(t.TempDir(), "x.backup")

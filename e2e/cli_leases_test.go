@@ -26,6 +26,7 @@ type leaseScene struct {
 }
 
 func TestCommandsShowAndFreeLeases(t *testing.T) {
+	t.Parallel()
 	s := &leaseScene{Cluster: harness.StartCluster(t, harness.Options{Nodes: 1})}
 	s.web = s.clientOf(t, "web")
 	s.timed, s.endless = s.take(t, "/web/timed", time.Hour), s.take(t, "/web/endless", client.NoTTL)

@@ -84,6 +84,7 @@ func clientsWorkBehindProxies(t *testing.T, all []installedClient) {
 
 // The proxy passes TLS through to the followers, and only for one name. The client must not go to the leader.
 func TestGoClientStaysBehindAnIngress(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "needs HAProxy")
 	c := harness.StartCluster(t, harness.Options{Before: func(c *harness.Cluster) {
 		for _, n := range c.Nodes {

@@ -20,6 +20,7 @@ import (
 // TestFirstProcessOfAContainer runs a node as process 1, as a user without rights. The kernel ignores
 // signals that such a process does not handle, and makes it the parent of all orphans.
 func TestFirstProcessOfAContainer(t *testing.T) {
+	t.Parallel()
 	testenv.Program(t, "nsenter")
 	if out, err := exec.Command("unshare", "--user", "--map-root-user", "--pid", "--fork", "true").CombinedOutput(); err != nil {
 		t.Skipf("needs unshare and user namespaces: %s", out)
@@ -67,6 +68,7 @@ func TestFirstProcessOfAContainer(t *testing.T) {
 // TestNodesThatMove gives each node a new IP address, as when Kubernetes starts a pod on another machine.
 // The DNS names, which are the members' addresses, stay.
 func TestNodesThatMove(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	hosts := filepath.Join(dir, "hosts")
 	names := []string{"a", "b", "c"}

@@ -193,6 +193,7 @@ func freesAfterALateSuccess(t *testing.T, c *harness.Cluster) {
 
 // `timeout -s KILL` sends its signal to lockstep's whole process group, which the daemon has left.
 func TestDaemonDiesWithTheProcessGroup(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "waits for sessions to expire")
 	testenv.Program(t, "setsid")
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})

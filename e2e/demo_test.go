@@ -10,6 +10,7 @@ import (
 )
 
 func TestDemoShowsTroublesAndCleansUp(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	demo := c.CLI(t, "demo")
 	out := tells(t, c, "is itself waiting for /demo-shop/db/schema, in a nested session", "explain", "/demo-shop/deploy/production")

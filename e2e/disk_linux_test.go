@@ -19,6 +19,7 @@ import (
 // TestFullDiskHaltsTheNode fills the disk of a running node. The node halts before it acknowledges
 // what it cannot store, and says what to do. It continues from there when there is space again.
 func TestFullDiskHaltsTheNode(t *testing.T) {
+	t.Parallel()
 	var small string
 	c := harness.StartCluster(t, harness.Options{
 		Serve: []string{"--disk-segment-size", "64KiB", "--disk-min-free", "256KiB"},
@@ -58,6 +59,7 @@ func TestFullDiskHaltsTheNode(t *testing.T) {
 
 // An idle node survives a full disk, because its log has allocated a segment in advance.
 func TestStatusWarnsOfAFullDisk(t *testing.T) {
+	t.Parallel()
 	var small string
 	c := harness.StartCluster(t, harness.Options{
 		Nodes: 1,

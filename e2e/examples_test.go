@@ -63,6 +63,7 @@ grant ended /orders/42`,
 // TestClientPageRuns runs every example of docs/client.md on a cluster. Each must do what the text
 // beside it says.
 func TestClientPageRuns(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "follows a whole page of the documentation")
 	text, err := os.ReadFile(filepath.Join("..", clientPage))
 	require.NoError(t, err)

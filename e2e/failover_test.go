@@ -118,6 +118,7 @@ func (w *worker) round(ctx context.Context) error {
 
 // TestAllNodesKilledAtOnceAndRestarted checks durability: every grant, waiter and token survives.
 func TestAllNodesKilledAtOnceAndRestarted(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -184,6 +185,7 @@ func TestAllNodesKilledAtOnceAndRestarted(t *testing.T) {
 // TestCommandUnderALockOutlivesTheLeader uses the default TTL, with which a change of leader ends
 // before any client has to be warned.
 func TestCommandUnderALockOutlivesTheLeader(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	for range 2 {
@@ -203,6 +205,7 @@ func TestCommandUnderALockOutlivesTheLeader(t *testing.T) {
 // TestNodesDown checks that the loss of one node changes nothing, that the loss of two is reported,
 // and that the return of one restores the service.
 func TestNodesDown(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "waits for timeouts")
 	c := harness.StartCluster(t, harness.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

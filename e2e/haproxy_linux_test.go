@@ -21,6 +21,7 @@ import (
 
 // The client's own address decides whether it may connect, and the audit log has it, even if a follower relays.
 func TestHAProxyNamesItsClients(t *testing.T) {
+	t.Parallel()
 	const program = "/usr/sbin/haproxy"
 	testenv.Slow(t, "needs HAProxy")
 	testenv.Program(t, program)

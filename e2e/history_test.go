@@ -33,6 +33,7 @@ func history(t *testing.T, c *harness.Cluster, args ...string) admin.History {
 // TestHistoryNamesWhoBrokeALock takes a lock away while one node is down. The holder, the operator who looks
 // later, and the node that was down must all learn who did it.
 func TestHistoryNamesWhoBrokeALock(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	down := c.Followers(c.WaitLeader(t))[0]

@@ -19,6 +19,7 @@ import (
 
 // TestJobs tests what scripts rely on. Each subtest has a namespace of its own.
 func TestJobs(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	for _, part := range []struct {
 		name string

@@ -13,6 +13,7 @@ import (
 )
 
 func TestMembersApply(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	c.WaitServing(t, c.Nodes...)

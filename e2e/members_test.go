@@ -38,6 +38,7 @@ func members(t *testing.T, c *harness.Cluster) map[string]admin.MemberInfo {
 // TestWipedNodeIsReplaced follows the steps of an operator whose node has lost its disk: read the
 // node's message and do what it says.
 func TestWipedNodeIsReplaced(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	leader := c.WaitLeader(t)
@@ -83,6 +84,7 @@ func TestWipedNodeIsReplaced(t *testing.T) {
 // TestFoundingNodeMoves starts a node at a new address. Its configuration still lists the members with which it formed the
 // cluster, at their old addresses.
 func TestFoundingNodeMoves(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	moved := c.Followers(c.WaitLeader(t))[0]
@@ -102,6 +104,7 @@ func TestFoundingNodeMoves(t *testing.T) {
 }
 
 func TestFourthNodeIsAdded(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	fourth := c.Spare(t)
@@ -132,6 +135,7 @@ func TestFourthNodeIsAdded(t *testing.T) {
 
 // TestClusterRecoversFromOneDisk follows the steps of an operator who has lost two of three disks.
 func TestClusterRecoversFromOneDisk(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "restarts nodes many times")
 	c := harness.StartCluster(t, harness.Options{})
 	leader := c.WaitLeader(t)
@@ -181,6 +185,7 @@ func TestClusterRecoversFromOneDisk(t *testing.T) {
 
 // TestInterruptedAddingStands checks that an interrupt ends the wait, but not the change.
 func TestInterruptedAddingStands(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	second := c.Spare(t)
 	add := c.CLI(t, "members", "add", second.Name, second.Address)
@@ -203,6 +208,7 @@ func TestInterruptedAddingStands(t *testing.T) {
 
 // A command may begin at a follower, go to the leader while the change is made, and repeat it there.
 func TestEveryChangeOfTheMembersIsRecorded(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{})
 	leader := c.WaitLeader(t)
 	follower, spare := c.Followers(leader)[0].Name, c.Spare(t)
@@ -232,6 +238,7 @@ func TestEveryChangeOfTheMembersIsRecorded(t *testing.T) {
 // A node with a certificate of another authority runs, but no member can connect to it. The command that waits for it
 // says so.
 func TestAddingAStrangerSaysWhyItWaits(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "waits for timeouts")
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	stranger := c.Spare(t)

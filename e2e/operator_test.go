@@ -38,6 +38,7 @@ func tells(t *testing.T, c *harness.Cluster, text string, args ...string) (out s
 
 // An operator asks about a lock, and the cause is at a lock above or below it.
 func TestOperatorIsToldOfLocksAround(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	t.Run("release", func(t *testing.T) {
 		ends(t, c, 0, "acquire", "/a/b")
@@ -68,6 +69,7 @@ func TestOperatorIsToldOfLocksAround(t *testing.T) {
 }
 
 func TestAllThatIsLeftIsFreedInOneRun(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	ends(t, c, 0, "policy", "/team", "--hierarchy", "off")
 	session, err := c.Client(t).NewSession(t.Context(), client.WithTTL(time.Minute))
@@ -85,6 +87,7 @@ func TestAllThatIsLeftIsFreedInOneRun(t *testing.T) {
 }
 
 func TestStatusOfASilentNode(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "waits for timeouts")
 	c := harness.StartCluster(t, harness.Options{})
 	moved := c.Followers(c.WaitLeader(t))[0]
@@ -104,6 +107,7 @@ func TestStatusOfASilentNode(t *testing.T) {
 }
 
 func TestRestoreShowsInBackupsAndHistory(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "restarts nodes many times")
 	dir := t.TempDir()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1, Serve: []string{"--backup-directory", dir, "--backup-every", "6h"}})

@@ -35,6 +35,7 @@ type organisation struct {
 }
 
 func TestOrganisationsOwnCertificates(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "replaces an authority three times")
 	withEachAuthority(t, func(t *testing.T, o organisation) {
 		t.Helper()
@@ -252,6 +253,7 @@ func clientsIgnoreTheCommonName(t *testing.T, all []installedClient) {
 }
 
 func TestACertificateAloneMakesNoOperator(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1, Before: func(c *harness.Cluster) {
 		clientScript(t, c.Layout().NodeDir("n1"), "sed -i.old /^operators:/d "+filepath.Base(c.Layout().Config("n1")))
 	}})
@@ -268,6 +270,7 @@ func TestACertificateAloneMakesNoOperator(t *testing.T) {
 }
 
 func TestCheckWarnsOfNamesThatCannotWork(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	check := func(flags string) string {
 		return clientScript(t, c.Data, "lockstepd serve --check --config "+c.Layout().Config("n1")+" "+flags)

@@ -29,6 +29,7 @@ func operating(t *testing.T, c *harness.Cluster) func(want int, line string) str
 }
 
 func TestOperatorManagesPasswords(t *testing.T) {
+	t.Parallel()
 	run := operating(t, harness.StartCluster(t, harness.Options{}))
 	assert.Contains(t, run(0, "passwords"), "lockstep passwords issue PRINCIPAL")
 	assert.Contains(t, run(0, "passwords issue early"), "the cluster has no rules")
@@ -65,6 +66,7 @@ func TestOperatorManagesPasswords(t *testing.T) {
 }
 
 func TestCurlIsThePrincipalOfItsPassword(t *testing.T) {
+	t.Parallel()
 	curl := testenv.Program(t, "curl")
 	c := harness.StartCluster(t, harness.Options{})
 	run, follower := operating(t, c), c.Followers(c.WaitLeader(t))[0]

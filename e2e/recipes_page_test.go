@@ -42,6 +42,7 @@ func blocksOfUse(t *testing.T, heading, language string) (blocks []string) {
 }
 
 func TestRecipesInGo(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "follows a whole page of the documentation")
 	uses := []struct {
 		heading, prints string

@@ -61,6 +61,7 @@ var codeBlock = regexp.MustCompile("(?ms)^```\\w*\n(.*?)^```$")
 // TestCommandLinePage runs every recipe of docs/command-line.md as the programs do for which it is
 // written: cron, systemd, CI systems, shells and containers.
 func TestCommandLinePage(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "follows a whole page of the documentation")
 	page, err := os.ReadFile(filepath.Join("..", recipePage))
 	require.NoError(t, err)

@@ -18,6 +18,7 @@ import (
 // TestMovingFromRedis follows "How to move" as printed, on the cluster of the install page. Each node has a network namespace, so
 // no address or port has to change.
 func TestMovingFromRedis(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "follows two pages of the documentation")
 	for _, program := range []string{"/usr/sbin/haproxy", "redis-cli", "ip", "unshare"} {
 		testenv.Program(t, program)

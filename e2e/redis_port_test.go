@@ -39,6 +39,7 @@ func inlineRedis(t *testing.T, address string, cfg *tls.Config) func(command str
 }
 
 func TestOperatorRunsARedisPort(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Redis: true, Serve: []string{"--redis-anonymous=", "--redis-plain=false", "--redis-tls12"}})
 	run, follower := operating(t, c), c.Followers(c.WaitLeader(t))[0]
 	password := regexp.MustCompile(`lockstep_\w+`).FindString(run(0, "passwords issue ci"))

@@ -19,6 +19,7 @@ import (
 // An operator loads a file of rules that is older than a revocation. The stolen key must not work again unless
 // the operator confirms it.
 func TestOldRulesDoNotReadmitAStolenKey(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{})
 	run := func(want int, args ...string) string {
 		t.Helper()
@@ -42,6 +43,7 @@ func TestOldRulesDoNotReadmitAStolenKey(t *testing.T) {
 
 // Without the right to read, a listing is refused. An empty one would say that there is nothing.
 func TestListingsSayThatARightIsMissing(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{})
 	for _, listing := range []string{"locks", "waiters", "sessions", "deadlocks"} {
 		code, out := c.Run(t, listing)

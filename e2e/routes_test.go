@@ -23,6 +23,7 @@ import (
 
 // All commands are given the address of a. The namespace /far belongs to b. Each part builds on those before it.
 func TestCommandsInAFederation(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "waits for a cluster that is down")
 	f := harness.StartFederation(t, harness.Options{Nodes: 1}, "a", "b")
 	f["a"].Must(t, "routes", "move", "/far", "--to", "b")

@@ -20,6 +20,7 @@ import (
 // TestEveryExampleOfTheSemantics runs every example of the semantics page as written. The output
 // must match the page, except for numbers.
 func TestEveryExampleOfTheSemantics(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("../docs/semantics.md")
 	require.NoError(t, err)
 	examples := consoles(string(text))

@@ -17,6 +17,7 @@ import (
 // TestNodeRefusesToStart checks that a node that cannot start explains the problem and its solution
 // in one line, and that its exit code says whether a retry helps.
 func TestNodeRefusesToStart(t *testing.T) {
+	t.Parallel()
 	root := t.TempDir()
 	layout, plan := harness.Prepare(t, root, 3)
 	serve := func(t *testing.T, args ...string) (int, string) {

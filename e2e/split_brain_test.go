@@ -22,6 +22,7 @@ import (
 
 // TestSplitBrain causes each kind of split brain, and then follows "Split brain" in docs/repair.md.
 func TestSplitBrain(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "restarts nodes many times")
 	for name, causeAndRepair := range map[string]func(*testing.T, splitCluster){
 		"a replica differs": replicaDiffers, "a second process": secondProcessRuns, "an old copy": oldCopyReturns, "a rival": rivalServes,

@@ -22,6 +22,7 @@ var (
 )
 
 func TestDatabaseFailoverExample(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "starts a database server")
 	testenv.Program(t, "bash")
 	postgreSQLPlace(t) // skips without PostgreSQL

@@ -21,6 +21,7 @@ import (
 )
 
 func TestFenceInPostgreSQL(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "starts a database server")
 	s := startPostgreSQL(t)
 	s.testFence(t)
@@ -33,6 +34,7 @@ func TestFenceInPostgreSQL(t *testing.T) {
 }
 
 func TestFenceInMySQL(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "starts a database server")
 	s := startMySQL(t)
 	s.testFence(t)

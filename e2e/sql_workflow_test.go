@@ -24,6 +24,7 @@ const (
 )
 
 func TestWorkflowExample(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "starts a database server")
 	server, program := startPostgreSQL(t), exampleProgram(t, "workflow")
 	cluster := harness.StartCluster(t, harness.Options{})

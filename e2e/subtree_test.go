@@ -12,6 +12,7 @@ import (
 )
 
 func TestSubtreesOnTheCommandLine(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	run := func(want int, args ...string) string {
 		t.Helper()

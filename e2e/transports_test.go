@@ -21,6 +21,7 @@ import (
 // TestClusterWorksWhileAProtocolIsBlocked forms a cluster behind a firewall that drops one protocol without a word. Then the
 // firewall drops the other one instead, which all connections use by then. Nobody is configured for that, and a lock stays held.
 func TestClusterWorksWhileAProtocolIsBlocked(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "waits for timeouts")
 	for first, then := range map[relay.Protocol]relay.Protocol{relay.UDP: relay.TCP, relay.TCP: relay.UDP} {
 		t.Run(fmt.Sprintf("%s, then %s", first, then), func(t *testing.T) {
@@ -54,6 +55,7 @@ func TestClusterWorksWhileAProtocolIsBlocked(t *testing.T) {
 
 // The client reaches one follower, at another address than the cluster knows, and no other node.
 func TestStatusThroughATunnel(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "waits for timeouts")
 	c := harness.StartCluster(t, harness.Options{Relayed: true, Before: func(c *harness.Cluster) { c.Relay.Block(relay.TCP) }})
 	follower := c.Followers(c.WaitLeader(t))[0]
