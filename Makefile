@@ -24,26 +24,27 @@ build: service simulator ## build lockstepd, lockstep and lockstep-sim into bin/
 # Each part is a make target, followed by its time limit. The limits stop a hung part, and leave
 # enough time for an empty build cache on two cores. docs/testing.md describes the parts.
 
-test: tier ## unit and smoke tests; needs only Go, make and git
-	@$(TIER) unit-short:20m smoke:10m
+TEST_PARTS := unit-short:20m smoke:10m
+test: tier ## unit and smoke tests (RUN=regexp); needs only Go, make and git
+	@$(TIER) $(if $(RUN),selected:20m,$(TEST_PARTS))
 
 ci: export CI := true
 ci: tier ## deterministic checks for every merge (setup: .ci/install ci)
-	@$(TIER) test:30m generate-check:10m page-check:5m lint:20m properties:5m e2e-ci:5m \
+	@$(TIER) $(TEST_PARTS) generate-check:10m page-check:5m lint:20m properties:5m e2e-ci:5m \
 	  sim-ci:20m wasip1:5m tla-ci:5m
 
 nightly: export CI := true
 nightly: export STRICT := 1
 nightly: export SHARD ?= $(shell date -u +%u)/7
 nightly: tier ## slow tests and random searches (as root; setup: .ci/install nightly)
-	@$(TIER) plans:20m unit:25m race:25m mypy:2m e2e:35m redis-clients:10m chaos-plans:10m \
+	@$(TIER) plans:20m sim-replay:10m unit:25m race:25m mypy:2m e2e:35m redis-clients:10m chaos-plans:10m \
 	  mutants:20m hunt:25m hunt-properties:5m fuzz:15m
 
 release-check: export STRICT := 1
 release-check: tier ## packaging, Kubernetes, browser, all of TLA+, all mutants; takes hours
 	@$(TIER) quickstart:40m package:20m dist-check:90m windows:10m kubernetes:40m browser:20m alerts:20m \
 	  tla:60m tla-trace:60m mutants:90m mutants-tla:20m mutants-chaos:20m \
-	  reaches:30m sim-coverage:4h wazero:20m race-all:60m cover:10m
+	  reaches:30m sim-coverage:4h wazero:20m race-all:60m cover:10m fuzz:60m
 
 ##@ Verify
 

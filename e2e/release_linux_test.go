@@ -76,15 +76,13 @@ func checkReleasedFiles(t *testing.T, folder string) {
 
 // followTheReadme saves the README examples, and runs them with the release files as docs/install.md describes.
 func followTheReadme(t *testing.T, folder string) {
-	text, err := os.ReadFile("../README.md")
-	require.NoError(t, err)
 	bin := t.TempDir()
 	_, section, _ := strings.Cut(operatorPages(t), "\n## Try the release files\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	section = strings.NewReplacer("sudo ", "", "/usr/local/bin", bin).Replace(forThisProcessor(section))
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
-	for _, m := range regexp.MustCompile("(?s)as `(first\\.\\w+)`:\n\n```\\w+\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
-		require.NoError(t, os.WriteFile(filepath.Join(folder, m[1]), []byte(m[2]), 0o600))
+	for language, file := range map[string]string{"python": "first.py", "ts": "first.mjs", "go": "first.go"} {
+		require.NoError(t, os.WriteFile(filepath.Join(folder, file), []byte(codeAfter(t, "../README.md", "```"+language)), 0o600))
 	}
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1)
 	require.Len(t, blocks, 5, "the installation, and four languages")

@@ -19,7 +19,7 @@
 (*                                                                         *)
 (* WHAT IT LEAVES OUT.  Everything that cannot be observed, and liveness:  *)
 (* a leader that never records silence makes no wrong step (the oracle     *)
-(* TIME detects it).                                                       *)
+(* deadlines detects it).                                                  *)
 (*                                                                         *)
 (* STANDS FOR.  engine: leadership.go, open.go, state.go;                  *)
 (* nodes/group/expiry, nodes/group/leadership; client/validity.            *)

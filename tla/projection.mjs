@@ -3,17 +3,17 @@
 // test checks that the tables have every kind of change.
 
 // The kinds of events, with their use.
-const clients = 'the oracles PORC, WIT and VALIDITY judge the requests, answers and validity of clients';
+const clients = 'the oracles linearizability, reference-model and exclusion judge the requests, answers and validity of clients';
 const nodes = 'the later log shows the effect of what happens to nodes';
 export const lines = {
   header: 'clock rates are read from it', entry: 'nearly all steps come from the log',
   sent: 'an acknowledged heartbeat is a step of SessionView', fault: 'its kind is counted',
   call: clients, return: clients, request: clients, answer: clients, valid: clients, act: clients, session: clients, watch: clients,
   applied: nodes, role: nodes, process: nodes, phase: nodes, impairment: nodes, members: nodes, transfer: nodes,
-  disk: 'the oracle ONE judges who may take part with which disk', part: 'the oracle ONE judges who may take part with which disk',
+  disk: 'the single-history oracle checks who may take part with which disk', part: 'the single-history oracle checks who may take part with which disk',
   loss: 'only federations have it, and their runs are not traced',
   epoch: 'the traces end there: the specifications describe one epoch',
-  clock: 'the oracle HELD judges how clients react to a wall clock that was set',
+  clock: 'the retention oracle checks how clients react to a wall clock that was set',
 };
 
 // Changes that are not steps of LockEngine, with the reason.
@@ -26,8 +26,8 @@ export const elsewhere = {
   'session-alive': 'SessionView has it',
   'value-cleared': 'the value went with a grant, or its lock is left out',
   'ttl-changed': 'LockEngine does not know the TTL',
-  'acl-set': 'the oracle RIGHTS judges who may do what',
-  'routes-set': 'the oracle OWNER judges which cluster serves a path',
+  'acl-set': 'the permissions oracle checks who may do what',
+  'routes-set': 'the path-ownership oracle checks which cluster serves a path',
 };
 
 const locks = 'LockEngine has it';
@@ -42,8 +42,8 @@ export const besideSessions = {
   closed: locks, reopened: locks, converted: locks, extended: locks, 'left-behind': locks, 'rules-set': locks,
   revoking: 'Revocation has it',
   'value-set': 'a value goes with a lock', 'value-cleared': 'a value goes with a lock',
-  'acl-set': 'the oracle RIGHTS judges who may do what',
-  'routes-set': 'the oracle OWNER judges which cluster serves a path',
+  'acl-set': 'the permissions oracle checks who may do what',
+  'routes-set': 'the path-ownership oracle checks which cluster serves a path',
 };
 
 // A refusal because of other holders or waiters is a step of LockEngine.
@@ -55,7 +55,7 @@ const sessions = 'the session has ended, or belongs to another process';
 const deadlocks = 'MultiLock has it';
 const senseless = 'the request is invalid';
 const rules = 'it contradicts the policy of its namespace, which LockEngine does not know';
-const rights = 'the oracle RIGHTS judges who may do what';
+const rights = 'the permissions oracle checks who may do what';
 const leases = 'Lease has it';
 const routes = 'Move has it';
 export const refusals = {

@@ -143,7 +143,7 @@ func (t *appliedLog) applied(at time.Duration, e history.Applied) {
 	}
 	t.checks++
 	if first != e.Digest {
-		t.events = append(t.events, placed{at, e}) // the oracle replica-state finds it in the history
+		t.events = append(t.events, placed{at, e}) // the replica-state oracle finds it in the history
 	}
 }
 

@@ -61,6 +61,9 @@ It needs a simulator build that contains the mutants, so run it through "make mu
 }
 
 func verdictOf(r mutants.Report) error {
+	if len(r.Broken) > 0 {
+		return fmt.Errorf("%w: %d runs failed without any mutant", errCheckFailed, len(r.Broken))
+	}
 	if alive := r.Survivors(); len(alive) > 0 {
 		return fmt.Errorf("%w: not caught: %s", errCheckFailed, strings.Join(alive, ", "))
 	}

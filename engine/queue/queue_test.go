@@ -40,7 +40,7 @@ func TestPoliciesOrder(t *testing.T) {
 }
 
 // A request that is ranked in log order overtakes no request of another policy that arrived with it.
-func TestNobodyGetsAheadWherePoliciesMeet(t *testing.T) {
+func TestProp_NobodyGetsAheadWherePoliciesMeet(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a := Arrival{
 			Index: rapid.Uint64Range(1, 1<<60).Draw(t, "index"), Waiter: rapid.Uint64().Draw(t, "waiter"),

@@ -20,7 +20,7 @@ func newRule(name string) rule {
 	return rule(name)
 }
 
-// Rules returns the sorted names of all rules that the oracle protocol-rules checks.
+// Rules returns the sorted names of all rules that the protocol-rules oracle checks.
 func Rules() []string { return slices.Sorted(slices.Values(slices.Concat(declared, serving.Rules()))) }
 
 // require counts a moment at which a rule applies, and records a finding unless the rule was kept. It returns kept. The caller holds mu.

@@ -43,12 +43,12 @@ type Config struct {
 // Hunt runs the simulator until every mutant is caught or the seeds are exhausted.
 //
 // Mutants share runs to save time. A mutant counts as caught only if its check fails in a run with
-// no other mutant, and the same plan passes that check without mutants.
+// no other mutant, and the same plan passes without mutants.
 //
 // Hunt calls progress for each catch, never concurrently. If a run cannot start or ctx is canceled,
 // it returns the error along with the results so far.
 func Hunt(ctx context.Context, cfg Config, play swarm.Play, progress func(Result)) (Report, error) {
-	h := &hunter{cfg: cfg, play: play, progress: progress, caught: map[string]Result{}}
+	h := &hunter{cfg: cfg, play: play, progress: progress, caught: map[string]Result{}, broken: map[string]string{}}
 	workers, ctx := errgroup.WithContext(ctx)
 	workers.SetLimit(cfg.Workers)
 	var canceled error
@@ -64,7 +64,7 @@ func Hunt(ctx context.Context, cfg Config, play swarm.Play, progress func(Result
 		}
 	}
 	err := cmp.Or(workers.Wait(), canceled)
-	var report Report
+	report := Report{Broken: h.broken}
 	for _, m := range cfg.Mutants {
 		report.Mutants = append(report.Mutants, cmp.Or(h.caught[m.Name], Result{Mutant: m.Name, Check: m.Check}))
 	}
@@ -78,6 +78,7 @@ type hunter struct {
 
 	mu     sync.Mutex
 	caught map[string]Result // by mutant name
+	broken map[string]string // see Report.Broken
 }
 
 // attempt is one plan to try the pending mutants on.
@@ -153,11 +154,15 @@ func (h *hunter) confirm(a attempt, m catalog.Mutant, j *judge.Judged) error {
 		return nil
 	}
 	baseline, err := a.baseline()
-	if err != nil || baseline.Verdict == judge.Crash || violation(baseline, m.Check) != "" {
+	if err != nil || baseline.Stopped {
 		return err
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if baseline.Verdict.Proven() {
+		h.broken[a.flags] = baseline.Findings[0].String()
+		return nil
+	}
 	if !h.caught[m.Name].Caught {
 		h.caught[m.Name] = Result{Mutant: m.Name, Check: m.Check, Caught: true, Round: a.round, Run: a.flags, Finding: finding}
 		h.progress(h.caught[m.Name])

@@ -67,6 +67,7 @@ func TestHuntAttributesFindings(t *testing.T) {
 			report, err := Hunt(t.Context(), cfg, sim.play, func(Result) {})
 			require.NoError(t, err)
 			assert.Equal(t, c.survivors, report.Survivors())
+			assert.Equal(t, c.findings[""].Oracle != "", len(report.Broken) > 0)
 		})
 	}
 }

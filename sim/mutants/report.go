@@ -3,12 +3,16 @@ package mutants
 import (
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 )
 
 // Report holds one result per mutant, in the order of Config.Mutants.
 type Report struct {
 	Mutants []Result `json:"mutants"`
+	// Broken maps runs that failed without any mutant to their first finding. These are real bugs.
+	Broken map[string]string `json:"broken,omitempty"`
 }
 
 // Result is the outcome for one mutant. The fields after Caught are set only if it is true.
@@ -50,6 +54,9 @@ func (r Report) WriteSummary(w io.Writer) error {
 		if !m.Caught {
 			fmt.Fprintln(&b, m)
 		}
+	}
+	for _, run := range slices.Sorted(maps.Keys(r.Broken)) {
+		fmt.Fprintf(&b, "FAILED without mutants (%s): %s\n", run, r.Broken[run])
 	}
 	_, err := fmt.Fprintf(w, "%s\n%d of %d mutants caught\n", &b, len(r.Mutants)-len(r.Survivors()), len(r.Mutants))
 	return err

@@ -8,7 +8,7 @@ NATIVE := $(BIN)/world.test
 # three times slower.
 SIM_COMMAND = $(if $(SEED),run --seed $(SEED),swarm $(if $(SEEDS),--seeds $(SEEDS),--within 75s --transport plain --no-gates))
 
-.PHONY: guest native chaos-node wasip1 sim-ci plans hunt sim-coverage reaches admit holds history wazero chaos-plans
+.PHONY: guest native chaos-node wasip1 sim-ci sim-replay plans hunt sim-coverage reaches admit holds history wazero chaos-plans
 .PHONY: mutants mutants-tla mutants-chaos mutant-guest mutation
 
 guest: ## build the simulation for WebAssembly, where runs replay exactly
@@ -25,9 +25,12 @@ wasip1: guest ## check that the core packages compile for WebAssembly
 	@GOOS=wasip1 GOARCH=wasm $(GO) build -modfile=sim/guest.mod -tags probes -trimpath -overlay $(BIN)/overlay/guest/overlay.json \
 	  $(call nonempty,core packages,$(WASIP1_PACKAGES))
 
-# Seed 8 uses QUIC and seed 9 is a federation. Seed 5 runs twice.
+# Seed 4 uses TCP with TLS, 8 uses QUIC, 16 uses both, and 9 is a federation. The first seed runs twice.
 sim-ci: simulator guest ## run six fixed seeds, and check determinism
-	@$(SIM) swarm --from 5 --seeds 6 --no-gates --shrink-for 1m $(SIM_ARGS)
+	@$(SIM) swarm --seed 5,8,4,9,6,7 --no-gates --shrink-for 1m $(SIM_ARGS)
+
+sim-replay: simulator guest ## check determinism with TLS, QUIC and a federation
+	@$(SIM) swarm --seed 16,8,4,9 --time 10s --again 1 --no-gates --shrink-for 1m $(SIM_ARGS)
 
 plans: simulator guest ## run every stored plan once
 	@$(SIM) plans $(SIM_ARGS)
@@ -58,10 +61,11 @@ history: simulator ## check a stored history and render its timeline (FILE=run.j
 WAZERO_TEST := ^TestBuildsOfTheHostAgree$$
 wazero: export LOCKSTEP_GUEST := $(abspath $(GUEST))
 wazero: guest ## check that the pure-Go WebAssembly runtime agrees with Wasmtime
-	@{ $(GO_TEST) -tags wazero ./sim/host && $(GO_TEST) -count=1 -timeout 15m -run '$(WAZERO_TEST)' ./cmd/lockstep-sim; } | $(REPORT)
+	@$(GO_TEST) -count=1 -timeout 15m -run '$(WAZERO_TEST)' ./cmd/lockstep-sim | $(REPORT)
 
 chaos-plans: simulator chaos-node ## run the stored plans for real processes
-	@for plan in sim/testdata/chaos/*.plan; do $(SIM) chaos --strict --plan $$plan; done
+	@failed=; for plan in sim/testdata/chaos/*.plan; do $(SIM) chaos --strict --plan $$plan || failed+=" $$plan"; done; \
+	  [ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
 ##@ Mutants (no other target applies the patches)
 

@@ -15,7 +15,7 @@ REPORT = $(shell $(GO) tool -modfile=internal/tools/go.mod -n gotestsum) \
 UNIT_PACKAGES = $(call nonempty,unit packages,$(shell $(GO) list ./... | grep -v '^lockstep/e2e'))
 PROPERTY_PACKAGES = $(call nonempty,property tests,$(sort $(dir $(shell grep -rl --include='*_test.go' '^func TestProp' .))))
 
-.PHONY: unit-short smoke unit properties hunt-properties race race-all cover fuzz alerts
+.PHONY: unit-short smoke selected unit properties hunt-properties race race-all cover fuzz alerts
 .PHONY: e2e e2e-ci languages redis-clients redis-failover kubernetes browser screenshots
 
 unit-short: ## the quick unit tests
@@ -24,9 +24,14 @@ unit-short: ## the quick unit tests
 smoke: service ## the quick end-to-end tests
 	@$(E2E) -short ./e2e/... | $(REPORT)
 
+# `make test RUN=...` needs a single report, because the pattern may match in only one of its parts.
+selected: service
+	@$(E2E) -short ./... | $(REPORT)
+
 unit: export LOCKSTEP_GUEST = $(abspath $(GUEST))
 unit: guest ## all unit tests, including the slow ones
-	@{ $(GO_TEST) -timeout 15m -skip '$(WAZERO_TEST)' $(UNIT_PACKAGES) && $(GO_TEST) -tags probes ./internal/probe; } | $(REPORT)
+	@{ $(GO_TEST) -timeout 15m -skip '$(WAZERO_TEST)' $(UNIT_PACKAGES) && \
+	  $(GO_TEST) -tags probes,wazero ./internal/probe ./sim/host; } | $(REPORT)
 
 properties: ## the engine's long property tests, against both of its models
 	@$(GO_TEST) -timeout 10m -run '^TestProp' ./engine ./sim/modeltest | $(REPORT)

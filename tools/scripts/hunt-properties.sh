@@ -8,7 +8,12 @@ shift
 log=$(mktemp)
 trap 'rm "$log"' EXIT
 
-RAPID_SEED=$seed "$GO" test -vet=off -count=1 -run '^TestProp' "$@" | tee "$log" && exit
-failed=$(grep -oE '^--- FAIL: [[:alnum:]_]+' "$log" | sed 's/.* //' | xargs) # a build error exits here
+status=0
+RAPID_SEED=$seed "$GO" test -vet=off -count=1 -run '^TestProp' "$@" | tee "$log" || status=$?
+if grep -qE '\[(build failed|setup failed|no tests to run)\]' "$log"; then
+  exit 1
+fi
+((status != 0)) || exit 0
+failed=$(grep -oE '^--- FAIL: [[:alnum:]_]+' "$log" | sed 's/.* //' | xargs)
 "$(dirname "$0")/finding.sh" "$failed failed
   reproduce: make hunt-properties SEED=$seed"

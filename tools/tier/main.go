@@ -59,8 +59,8 @@ func main() {
 	flag.StringVar(&t.findingsFile, "findings", "findings.txt", "file for new findings; it is overwritten")
 	skip := flag.String("skip", "", "comma-separated targets to skip")
 	flag.Parse()
-	t.skip = strings.Split(*skip, ",")
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+	t.skip = strings.Fields(strings.ReplaceAll(*skip, ",", " "))
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
 	err := t.run(ctx, flag.Args())
 	stop()
 	if err != nil {
@@ -79,6 +79,11 @@ func (t tier) run(ctx context.Context, args []string) error {
 			return fmt.Errorf("%q: want TARGET:LIMIT, such as lint:10m", arg)
 		}
 		parts = append(parts, &part{target: target, limit: limit})
+	}
+	for _, target := range t.skip {
+		if !slices.ContainsFunc(parts, func(p *part) bool { return p.target == target }) {
+			return fmt.Errorf("cannot skip %q: this tier has no such part", target)
+		}
 	}
 	if err := os.WriteFile(t.findingsFile, nil, 0o644); err != nil {
 		return err
@@ -123,7 +128,7 @@ func (t tier) runPart(ctx context.Context, p *part) status {
 	}
 	err := cmd.Wait()
 	if limited.Err() != nil {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the group is usually gone already
+		killAfterGrace(cmd.Process.Pid)
 	}
 	switch {
 	case err == nil:
@@ -134,6 +139,16 @@ func (t tier) runPart(ctx context.Context, p *part) status {
 		return timedOut
 	}
 	return failed
+}
+
+// killAfterGrace gives a process group stopTimeout to clean up, and kills what is left.
+func killAfterGrace(group int) {
+	for start := time.Now(); time.Since(start) < stopTimeout; time.Sleep(50 * time.Millisecond) {
+		if syscall.Kill(-group, 0) != nil {
+			return
+		}
+	}
+	_ = syscall.Kill(-group, syscall.SIGKILL) // it may have just exited
 }
 
 // summarize prints the results, and returns an error that names the parts to rerun, if any.
@@ -158,6 +173,8 @@ func (t tier) summarize(parts []*part, findings []byte) error {
 		return fmt.Errorf("rerun the affected parts with: make %s", strings.Join(append(rerun, tierVariables()...), " "))
 	case len(findings) > 0:
 		fmt.Fprintf(t.out, "make %s found no regressions, but the new findings must be investigated\n", t.name)
+	case len(t.skip) > 0:
+		fmt.Fprintf(t.out, "make %s passed (skipped: %s)\n", t.name, strings.Join(t.skip, ", "))
 	default:
 		fmt.Fprintf(t.out, "make %s passed\n", t.name)
 	}

@@ -23,6 +23,7 @@ bad: ; @false
 hung: ; @sleep 600
 search: ; @"$$SCRIPTS/hunt.sh" sh -c 'echo "Seed 7 failed: safety"; exit 10'
 broken-search: ; @"$$SCRIPTS/hunt.sh" sh -c 'echo "Seed 7 failed: safety"; exit 66'
+bad-search: ; @"$$SCRIPTS/hunt.sh" sh -c 'printf "Seed %d failed\n" 1 2 3 4 5; exit 10'
 empty-search: ; @"$$SCRIPTS/hunt.sh" sh -c 'exit 14'
 `
 
@@ -36,17 +37,17 @@ func newTier(t *testing.T, out io.Writer) tier {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.WriteFile("Makefile", []byte(makefile), 0o600))
 	require.NoError(t, os.WriteFile("findings.txt", []byte("from an earlier run"), 0o600))
-	return tier{name: "all", makePath: testenv.Program(t, "make"), findingsFile: "findings.txt", skip: []string{"unwanted"}, out: out}
+	return tier{name: "all", makePath: testenv.Program(t, "make"), findingsFile: "findings.txt", out: out}
 }
 
 func TestTier(t *testing.T) {
 	for _, c := range []struct{ parts, output, err string }{
-		{"good:1m unwanted:1m", `good .* ok\nunwanted .* skipped\ntotal .*\n\nmake all passed`, ""},
+		{"good:1m", `good .* ok\ntotal .*\n\nmake all passed`, ""},
 		{"bad:1m good:1m", `bad .* FAILED\ngood .* ok`, "make bad"},
 		{"hung:500ms good:1m", `hung .* TIMED OUT\ngood .* ok`, "make hung"},
 		{"search:1m good:1m", `(?s)NEW FINDING\ngood .* ok\n.*Seed 7 failed: safety.*must be investigated`, ""},
 		{"search:1m bad:1m", `(?s)FAILED.*Seed 7 failed`, "make bad"},
-		{"broken-search:1m empty-search:1m", `FAILED`, "make broken-search empty-search"},
+		{"broken-search:1m empty-search:1m bad-search:1m", `FAILED`, "make broken-search empty-search bad-search"},
 		{"good", `^$`, "want TARGET:LIMIT"},
 	} {
 		t.Run(c.parts, func(t *testing.T) {
@@ -60,6 +61,15 @@ func TestTier(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSkip(t *testing.T) {
+	var out strings.Builder
+	all := newTier(t, &out)
+	all.skip = []string{"bad"}
+	require.NoError(t, all.run(t.Context(), []string{"good:1m", "bad:1m"}))
+	assert.Contains(t, out.String(), "passed (skipped: bad)")
+	require.ErrorContains(t, all.run(t.Context(), []string{"good:1m"}), `cannot skip "bad"`)
 }
 
 func TestInterruptedTierFails(t *testing.T) {

@@ -66,7 +66,7 @@ func begin(t require.TestingT, s State, now time.Time, above uint64) (Begun, Sta
 
 // However wrong earlier clocks were, and however many tokens were issued after a state was saved, an epoch
 // begins above all of them. Each step restores the first state again, or the latest one.
-func TestEpochsNeverOverlap(t *testing.T) {
+func TestProp_EpochsNeverOverlap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		now := noon
 		first := func() State { return used(t, 1, 3, noon) }
