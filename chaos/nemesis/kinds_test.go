@@ -12,6 +12,7 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
+	"lockstep/internal/testenv"
 	"lockstep/linearizability/history"
 )
 
@@ -26,6 +27,7 @@ func roomy() plan.Settings {
 // TestEveryKindBeginsHealsAndRecords plays one fault of each kind alone: it must
 // do something, be recorded twice, and leave nothing behind.
 func TestEveryKindBeginsHealsAndRecords(t *testing.T) {
+	testenv.Slow(t, "injects every kind of fault")
 	for _, kind := range fault.Kinds() {
 		t.Run(kind.Name, func(t *testing.T) {
 			for seed := range uint64(20) {

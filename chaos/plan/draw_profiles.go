@@ -38,7 +38,7 @@ func (d *drawing) addProfile(r *rand.Rand) {
 			a.Wait, a.Keep = logTime(r, 200*time.Millisecond, 4*time.Second), logTime(r, 40*time.Millisecond, 400*time.Millisecond)
 			actions = append(actions, round(r, a)...)
 		}
-		d.addLoop(r, named("w", 131+i), 300*time.Millisecond, actions...)
+		d.addLoop(r, named("w", 201+i), 300*time.Millisecond, actions...)
 	}
 	d.raiseLockLimit()
 }

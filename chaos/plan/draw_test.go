@@ -15,6 +15,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/validity"
 	"lockstep/engine"
+	"lockstep/internal/testenv"
 	"lockstep/nodes"
 	"lockstep/nodes/share"
 	"lockstep/transport/simnet"
@@ -341,6 +342,7 @@ func TestFaultsWaitForSlowHandshakes(t *testing.T) {
 
 // The leader of this seed has a lease of 80 ms, and a lost heartbeat takes longer.
 func TestHealthyNetworkLosesNoLeader(t *testing.T) {
+	testenv.Slow(t, "generates many plans")
 	require.Zero(t, Draw(1095683682940, Limits{}).Settings.Loss)
 	lossy := 0
 	for seed := range uint64(1000) {

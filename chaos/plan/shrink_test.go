@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/chaos/fault"
+	"lockstep/internal/testenv"
 )
 
 // needing returns a function that reports a failure while the plan has all of the given decisions.
@@ -31,6 +32,7 @@ func needing(lines ...string) func(context.Context, Plan) bool {
 // TestShrinkFindsWhatIsNeeded checks that exactly the decisions that cause a failure remain of
 // drawn plans.
 func TestShrinkFindsWhatIsNeeded(t *testing.T) {
+	testenv.Slow(t, "shrinks large plans")
 	for seed := range uint64(6) {
 		p := Draw(seed, Limits{})
 		lines := p.Decisions()
@@ -101,6 +103,7 @@ func TestShrinkSimplifiesValues(t *testing.T) {
 }
 
 func TestShrinkKeepsItsBudget(t *testing.T) {
+	testenv.Slow(t, "shrinks large plans")
 	p := Draw(3, Limits{})
 	var runs atomic.Int64
 	told := 0

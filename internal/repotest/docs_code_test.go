@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/docs/snippet"
+	"lockstep/internal/testenv"
 )
 
 var (
@@ -52,6 +53,7 @@ func TestDocumentedCodeCompiles(t *testing.T) {
 
 // Each of these mistakes is found, and where it is.
 func TestWrongDocumentedCodeIsFound(t *testing.T) {
+	testenv.Slow(t, "compiles code")
 	chdirToRoot(t)
 	named := clientTypes(t)
 	for name, c := range map[string]struct{ text, problem string }{

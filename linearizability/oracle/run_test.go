@@ -344,7 +344,7 @@ func (r *run) breaks(o oracle.Oracle, says string) {
 func TestEveryOracleSaysWhatItPromises(t *testing.T) {
 	names := map[string]bool{}
 	for _, o := range oracle.All() {
-		assert.Regexp(t, `^[A-Z]+$`, o.Name)
+		assert.Contains(t, history.Oracles(), o.Name)
 		assert.Regexp(t, `^[A-Z].*\.$`, o.Claim)
 		assert.False(t, names[o.Name])
 		names[o.Name] = true

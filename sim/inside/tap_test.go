@@ -7,10 +7,12 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"lockstep/internal/testenv"
 	"lockstep/transport"
 )
 
 func TestMessagesAreFoundWhereverWritesEnd(t *testing.T) {
+	testenv.Slow(t, "tries many ways to split a stream")
 	want := []string{"first", "", strings.Repeat("x", transport.MaxFrame+1), "last"}
 	var stream []byte
 	for _, m := range want {

@@ -44,6 +44,7 @@ func open(t *testing.T, page string) string {
 
 // The effect of the pages' scripts shows only in a browser.
 func TestPagesDrawThemselvesInABrowser(t *testing.T) {
+	testenv.Slow(t, "starts a browser")
 	d := draw(t, partition(t))
 	document := open(t, d.text)
 	require.Contains(t, document, fmt.Sprintf(`data-drawn="%d"`, len(d.all("i"))), "the script did not come to its end")

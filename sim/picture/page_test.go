@@ -16,6 +16,7 @@ import (
 	"golang.org/x/net/html"
 
 	"lockstep/chaos/plan"
+	"lockstep/internal/testenv"
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/oracle"
 	"lockstep/sim/judge"
@@ -233,6 +234,7 @@ func big(n int) *judge.Judged {
 // The page of a long run is small enough to open, and its cost grows with the run and not with its
 // square. The processor's time does not depend on what else the machine does.
 func TestPageOfALongRunIsLight(t *testing.T) {
+	testenv.Slow(t, "renders a long history")
 	const events, maxBytes, more, maxWork = 5_000, 3 << 20, 4, 8
 	var b bytes.Buffer
 	draw := func(events int) time.Duration {

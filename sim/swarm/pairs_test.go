@@ -5,11 +5,13 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"lockstep/internal/testenv"
 	"lockstep/sim/inside"
 	"lockstep/sim/judge"
 )
 
 func TestBalancedSwarmMeetsMorePairs(t *testing.T) {
+	testenv.Slow(t, "generates many plans")
 	cfg := Config{Seeds: SeedsOf("pairs", 60)}
 	plain, _ := runSwarm(t, cfg, newWorld(nil))
 	cfg.Balance = true

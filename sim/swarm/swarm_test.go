@@ -23,6 +23,7 @@ import (
 	"lockstep/chaos/nemesis"
 	"lockstep/chaos/plan"
 	"lockstep/internal/probe"
+	"lockstep/internal/testenv"
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/oracle"
 	"lockstep/sim/inside"
@@ -268,6 +269,7 @@ func TestCrashesAreOfOneClassByTheirWords(t *testing.T) {
 }
 
 func TestGates(t *testing.T) {
+	testenv.Slow(t, "generates many plans")
 	never := func(kind string) func(j *judge.Judged, _ int) {
 		return func(j *judge.Judged, _ int) {
 			j.Result.World.Faults = slices.DeleteFunc(j.Result.World.Faults, func(t nemesis.Tally) bool { return t.Kind == kind })
