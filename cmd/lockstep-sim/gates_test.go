@@ -61,6 +61,14 @@ func TestRunInWhichNothingHappensIsVacuous(t *testing.T) {
 	assert.Contains(t, last(says), "verdict=vacuous")
 }
 
+// No search for a linearization can finish in a single step.
+func TestUndecidedRunFails(t *testing.T) {
+	code, says := gated(t, "run", "--once", "--no-shrink", "--steps", "1", "--plan", file(t, t.TempDir(), "again.plan", again))
+	assert.Equal(t, 15, code, says)
+	assert.Contains(t, says, "could not be decided in 1 steps")
+	assert.Contains(t, last(says), "verdict=undecided")
+}
+
 func TestPlansThatMissTheirExpectationsFail(t *testing.T) {
 	dir := t.TempDir()
 	const unreached = "engine: an ended session had more grants and waiters than one entry may free"

@@ -5,14 +5,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"lockstep/linearizability/history"
 )
 
 const oraclePlans = "../../sim/testdata/oracles/"
@@ -31,15 +28,6 @@ func runWithMutants(t *testing.T, args ...string) (int, string) {
 
 func TestWithMutants(t *testing.T) {
 	runWithMutants(t, "version") // skip once instead of in each subtest
-
-	t.Run("an undecided run fails", func(t *testing.T) {
-		others := slices.DeleteFunc(history.Oracles(), func(o string) bool { return o == history.OracleLinearizability })
-		code, out := runWithMutants(t, "run", "--no-shrink", "--steps", "1", "--silent", strings.Join(others, ","),
-			"--with-mutant", "one-free-lock-is-enough", "--plan", "../../sim/testdata/plans/one_of_two_locks_is_granted_twice.plan")
-		assert.Equal(t, 15, code, out)
-		assert.Contains(t, out, "could not be decided in 1 steps")
-		assert.Contains(t, last(out), "verdict=undecided")
-	})
 
 	t.Run("a stored history has the verdict of its run", func(t *testing.T) {
 		for mutant, want := range map[string]int{"": 0, "valid-until-told": 10} {
