@@ -99,12 +99,17 @@ func revoke(ctx context.Context, s *client.Session, path string, token client.To
 	return r.Ended, err
 }
 
-// revokeAfter is like revoke, and calls event before request n.
+// revokeAfter is like revoke, and calls event before request n. Later requests wait until event returns.
 func revokeAfter(n int64, event func()) Take {
 	var sent atomic.Int64
+	happened := make(chan struct{})
 	return func(ctx context.Context, s *client.Session, path string, token client.Token) (bool, error) {
-		if sent.Add(1) == n {
+		switch i := sent.Add(1); {
+		case i == n:
 			event()
+			close(happened)
+		case i > n:
+			<-happened
 		}
 		return revoke(ctx, s, path, token)
 	}
