@@ -23,6 +23,8 @@ const (
 	// groupSize limits the mutants that share a run. Larger groups need fewer runs, but break the
 	// cluster so early that most of their mutants never take effect.
 	groupSize = 16
+	// After soloRound seeds, the last soloMutants run alone, in case they mask each other.
+	soloRound, soloMutants = 10, 4
 	// plansPerSeed is the number of stored plans between two random seeds. Stored plans are much shorter.
 	plansPerSeed = 4
 )
@@ -59,7 +61,11 @@ func Hunt(ctx context.Context, cfg Config, play swarm.Play, progress func(Result
 			break
 		}
 		a.baseline = sync.OnceValues(func() (*judge.Judged, error) { return h.run(ctx, a, nil) })
-		for group := range slices.Chunk(pending, groupSize) {
+		size := groupSize
+		if a.round > soloRound && len(pending) <= soloMutants {
+			size = 1
+		}
+		for group := range slices.Chunk(pending, size) {
 			workers.Go(func() error { return h.try(ctx, a, group) })
 		}
 	}

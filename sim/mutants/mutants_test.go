@@ -72,6 +72,20 @@ func TestHuntAttributesFindings(t *testing.T) {
 	}
 }
 
+func TestHuntSeparatesMutantsThatCancelOut(t *testing.T) {
+	sim := simulator(func(_ uint64, enabled []string) judge.Finding {
+		if slices.Equal(enabled, []string{"b"}) {
+			return judge.Finding{Oracle: history.OracleFencing}
+		}
+		return judge.Finding{}
+	})
+	cfg := testConfig()
+	cfg.Seeds = make([]uint64, soloRound+1)
+	report, err := Hunt(t.Context(), cfg, sim.play, func(Result) {})
+	require.NoError(t, err)
+	assert.Equal(t, []string{"a"}, report.Survivors())
+}
+
 func TestHuntReportsTheFailingRun(t *testing.T) {
 	sim := simulator(func(schedule uint64, enabled []string) judge.Finding {
 		if schedule == 3 && slices.Contains(enabled, "b") {
