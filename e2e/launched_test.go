@@ -32,7 +32,7 @@ func launch(t *testing.T, c *harness.Cluster, script string, env ...string) (cod
 // runsWhatOthersRun compares lockstep with env(1), which flock, nohup and sudo agree with.
 func runsWhatOthersRun(t *testing.T, c *harness.Cluster) {
 	script := filepath.Join(t.TempDir(), "script")
-	require.NoError(t, os.WriteFile(script, []byte("echo \"$1 of $#\"; exit 3\n"), 0o755)) //nolint:gosec // it must be executable
+	harness.WriteExecutable(t, script, "echo \"$1 of $#\"; exit 3\n")
 	for name, x := range map[string]struct {
 		command string
 		env     []string
@@ -58,7 +58,7 @@ func runsWhatOthersRun(t *testing.T, c *harness.Cluster) {
 
 func saysWhyItCannotRun(t *testing.T, c *harness.Cluster) {
 	script := filepath.Join(t.TempDir(), "script")
-	require.NoError(t, os.WriteFile(script, []byte("#!/no/such/interpreter\n"), 0o755)) //nolint:gosec // it must be executable
+	harness.WriteExecutable(t, script, "#!/no/such/interpreter\n")
 	code, out := c.Run(t, "lock", "/launched", "--", script)
 	assert.Equal(t, 126, code, out)
 	assert.Contains(t, out, "needs an interpreter that does not exist")

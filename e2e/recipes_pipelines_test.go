@@ -17,6 +17,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v4"
+
+	"lockstep/e2e/harness"
 )
 
 // pipeline is one run of a pipeline, with a checkout of its own.
@@ -36,7 +38,7 @@ echo "$PIPELINE has done $1" >>"$LOG"
 func (p *place) pipeline(t *testing.T, name string, variables ...string) *pipeline {
 	t.Helper()
 	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "deploy"), []byte(deployment), 0o700))
+	harness.WriteExecutable(t, filepath.Join(dir, "deploy"), deployment)
 	env := []string{"PATH=" + p.dir + ":/usr/bin:/bin", "RUNNER_TEMP=" + t.TempDir(), "PIPELINE=" + name, "LOG=" + filepath.Join(p.dir, "log")}
 	return &pipeline{name: name, dir: dir, env: append(append(env, p.client(t)...), variables...)}
 }

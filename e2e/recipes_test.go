@@ -109,7 +109,7 @@ func newPlace(t *testing.T, c *harness.Cluster) *place {
 // program writes a program.
 func (p *place) program(t *testing.T, name, script string) {
 	t.Helper()
-	require.NoError(t, os.WriteFile(filepath.Join(p.dir, name), []byte(script), 0o700))
+	harness.WriteExecutable(t, filepath.Join(p.dir, name), script)
 }
 
 // here returns the code with this place's folder instead of those that the page names. It moves the schedule to
