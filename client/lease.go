@@ -25,6 +25,8 @@ type Lease struct {
 	cluster atomic.Pointer[Client]
 	// stray is set if the cluster has refused the request without a receipt, and an earlier copy may still arrive.
 	stray bool
+	// onQueued is LeaseRequest.OnQueued.
+	onQueued func(SessionID)
 
 	mu     sync.Mutex
 	grants []GrantInfo
@@ -154,6 +156,9 @@ func (l *Lease) learn(ctx context.Context, q *query) (waits bool, err error) {
 		return false, errSecret(q.op)
 	}
 	answer, err := askLease(ctx, l, q, (*lockstepv1.NodeFrame).GetLeased)
+	if answer.GetWaiter() != 0 && l.onQueued != nil {
+		l.onQueued(SessionID(answer.GetSession()))
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err != nil || answer.GetWaiter() != 0 {

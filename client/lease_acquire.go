@@ -37,6 +37,9 @@ type LeaseRequest struct {
 	Secret string
 	// Label is a string that listings show. The default is Config.Agent.
 	Label string
+	// OnQueued, if not nil, is called periodically while the lease is waiting, with the ID that
+	// identifies it in listings. It must not block.
+	OnQueued func(SessionID)
 }
 
 // AcquireLease waits in fair order until a new lease has its locks. It takes the options WithMode, WithPermits,
@@ -84,6 +87,7 @@ func (c *Client) routeLease(ctx context.Context, r LeaseRequest, options lockOpt
 			r.Secret = c.newLeaseSecret()
 		}
 		l = one.Lease(r.Secret)
+		l.onQueued = r.OnQueued
 		err := l.acquire(ctx, r.message(new(options.waiting(wait))))
 		if l.stray {
 			strays = append(strays, l)

@@ -239,7 +239,7 @@ func TestNodesDown(t *testing.T) {
 	for _, args := range [][]string{
 		{"lock", "/e2e/occupied", "--timeout", "2s", "--", "true"},
 		{"lock", "/e2e/occupied", "--timeout", "10m", "--wait", "20s", "--", "true"},
-		{"acquire", "/e2e/occupied", "--ttl", "10m", "--timeout", "2s"}, // its heartbeats are minutes apart
+		{"acquire", "/e2e/occupied", "--ttl", "10m", "--timeout", "2s"}, // a lease has no heartbeats
 	} {
 		p := c.CLI(t, args...)
 		p.Line(t, "lockstep: waiting for /e2e/occupied, ")

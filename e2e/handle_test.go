@@ -72,9 +72,52 @@ func handles(t *testing.T, c *harness.Cluster) {
 		{"release", "@/does/not/exist"},
 		{"renew"},
 		{"acquire"},
+		{"acquire", "/cli/left", "--ttl", "-1ns"}, // the value of client.NoTTL
 		{"acquire", "/cli/left", "--file", "/does/not/exist"},
 	} {
 		code, out = c.Run(t, wrong...)
 		assert.Equal(t, 64, code, "%v: %s", wrong, out)
 	}
+}
+
+func TestHandleLeases(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	file := filepath.Join(t.TempDir(), "handle")
+	t.Run("a revoked lease stays locked until it is released", func(t *testing.T) {
+		run := operating(t, c)
+		run(0, "acquire /revoked --file "+file)
+		run(75, "release /revoked --force --timeout 2s")
+		assert.Contains(t, run(76, "renew @"+file), "is being revoked")
+		run(75, "acquire /revoked --try")
+		run(0, "release @"+file)
+		run(0, "acquire /revoked --try")
+	})
+	t.Run("losing one lock fails renew and release", func(t *testing.T) {
+		run := operating(t, c)
+		run(0, "acquire shared:/broken /kept --file "+file)
+		run(0, "release /broken --force --now")
+		run(76, "renew @"+file)
+		run(75, "acquire /kept --shared --try")
+		run(76, "release @"+file)
+		run(0, "acquire /kept --try")
+	})
+	t.Run("interrupted and superseded requests leave the queue", func(t *testing.T) {
+		run := operating(t, c)
+		run(0, "acquire /queue --file "+file)
+		queue := func(flag string) *harness.Process {
+			p := c.CLI(t, "acquire", "/queue", flag)
+			p.Line(t, "lockstep: waiting for /queue, ")
+			return p
+		}
+		interrupted := queue("--wait=10m")
+		interrupted.Signal(t, syscall.SIGINT)
+		assert.Equal(t, 128+2, interrupted.Wait(t))
+		assert.Contains(t, run(0, "waiters /queue -o json"), `"waiters": []`)
+		older := queue("--latest")
+		newer := queue("--latest")
+		assert.Equal(t, 75, older.Wait(t), older.Output())
+		run(0, "release @"+file)
+		assert.Zero(t, newer.Wait(t), newer.Output())
+	})
 }

@@ -151,7 +151,9 @@ func permitGetsItsNumber(t *testing.T, c *harness.Cluster) {
 }
 
 func numberOutlastsItsPermit(t *testing.T, c *harness.Cluster) {
-	jobEnds(t, c, `eval "$(lockstep acquire 1of1:/orphan --env)"; echo "phone $LOCKSTEP_PERMIT"`, 0, "phone 1")
+	dead := c.CLI(t, "lock", "1of1:/orphan", "--ttl", "10m", "--", "sh", "-c", `echo "phone $LOCKSTEP_PERMIT"; exec sleep 60`)
+	dead.Line(t, "phone 1")
+	dead.Kill(t)
 	jobEnds(t, c, "lockstep release /orphan --force --now", 0, "")
 	next := job(t, c, "exec lockstep lock 1of1:/orphan -- true")
 	next.Line(t, "lockstep: waiting for the number of a permit")

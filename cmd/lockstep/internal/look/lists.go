@@ -65,8 +65,7 @@ func sessionsCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Long: `Lists all sessions and leases, or those that hold or wait for a lock at or below PREFIX.
 
 SILENT is the time since the last heartbeat. A session whose heartbeats are late is in JEOPARDY.
-When SILENT reaches the TTL, the session expires and its locks are granted to waiters. A session is
-LEFT between the steps of a pipeline that uses "lockstep acquire"; that is normal.
+When SILENT reaches the TTL, the session expires and its locks are granted to waiters.
 
 Leases have a table of their own, because they have no heartbeats. ENDS is when a lease ends
 unless it is extended.

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -16,7 +15,7 @@ import (
 
 // All users of a machine can read the arguments of its processes. Scripts that put a handle there go on working.
 func TestHandleInTheArgumentsIsNoticed(t *testing.T) {
-	h := handle{Paths: []string{"/a"}, TTL: time.Minute, Session: client.Credential{Session: 7}}
+	h := handle{Paths: []string{"/a"}, Cluster: "dev", Secret: "0123456789abcdef", Tokens: []client.Token{7}}
 	file := filepath.Join(t.TempDir(), "handle")
 	require.NoError(t, writeSecret(file, h.String()+"\n"))
 	for _, c := range []struct {

@@ -72,7 +72,7 @@ func (w *waitMonitor) checkCompetitors(ctx context.Context) (older bool, err err
 			}
 		}
 	}
-	own, known := sessions[w.session.ID()]
+	own, known := sessions[w.ownID()]
 	for _, id := range slices.Sorted(maps.Keys(sessions)) {
 		s := sessions[id]
 		switch {

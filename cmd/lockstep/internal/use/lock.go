@@ -365,28 +365,31 @@ func acquire(
 		out: out, timeout: conn.Timeout, client: c, session: session, paths: lock.Paths(),
 		quiet: (f.skip || f.once.id != "") && !isInteractive(out), latest: f.latest,
 	}
-	got, err := requestLocks(withInheritedSpan(ctx), out, w, lock, f)
+	w.setID(session.ID())
+	got, err := requestLocks(withInheritedSpan(ctx), out, w, lock.Acquire, f)
 	if err == nil && f.latest {
-		ctx, cancel := startupContext(ctx, got, f)
+		ctx, cancel := startupContext(ctx, got.Context(), f)
 		defer cancel()
 		err = w.awaitOlder(ctx)
 	}
 	return got, err
 }
 
-// requestLocks requests the locks, and waits as long as the flags allow.
-func requestLocks(ctx context.Context, out cli.Output, w *waitMonitor, lock *client.Locks, f lockFlags) (*client.Grants, error) {
+// requestLocks requests the locks with send, and waits as long as the flags allow.
+func requestLocks[T client.Grants | client.Lease](
+	ctx context.Context, out cli.Output, w *waitMonitor, send func(context.Context, ...client.LockOption) (*T, error), f lockFlags,
+) (*T, error) {
 	c := w.client
 	if f.try || f.outerUnknown || f.skip && !f.waitSet || f.waitSet && f.wait == 0 {
-		got, err := lock.Acquire(ctx, client.WithWait(0), client.WithPriority(f.priority))
+		got, err := send(ctx, client.WithWait(0), client.WithPriority(f.priority))
 		if f.outerUnknown && isTaken(err) { // it might wait for itself, or skip forever
 			return nil, fmt.Errorf("%s is not free, and --reentrant cannot tell whether an outer command holds it: %w",
 				strings.Join(w.paths, ", "), socket.ErrOtherUser)
 		}
 		if own := heldByOuter(c, err); own != "" && f.skip { // otherwise the command would be skipped silently, every time
-			return nil, fmt.Errorf("not waiting for %s: %w", strings.Join(lock.Paths(), ", "), ownLockError(own))
+			return nil, fmt.Errorf("not waiting for %s: %w", strings.Join(w.paths, ", "), ownLockError(own))
 		}
-		return got, explainRefusal(ctx, out, c, lock.Paths(), err, f)
+		return got, explainRefusal(ctx, out, c, w.paths, err, f)
 	}
 	request := []client.LockOption{client.WithPriority(f.priority)}
 	if f.waitSet {
@@ -394,7 +397,7 @@ func requestLocks(ctx context.Context, out cli.Output, w *waitMonitor, lock *cli
 	}
 	watched, stop := w.start(ctx, f.wait)
 	defer stop()
-	got, err := lock.Acquire(watched, request...)
+	got, err := send(watched, request...)
 	if err != nil && ctx.Err() == nil && watched.Err() != nil {
 		return nil, fmt.Errorf("not waiting for %s any more: %w", strings.Join(w.paths, ", "), context.Cause(watched))
 	}
@@ -402,7 +405,7 @@ func requestLocks(ctx context.Context, out cli.Output, w *waitMonitor, lock *cli
 		return nil, fmt.Errorf("not waiting for %s: %w", strings.Join(w.paths, ", "), ownLockError(own))
 	}
 	if f.skip && errors.Is(err, client.ErrTimeout) { // a timeout does not name the holder
-		got, err = lock.Acquire(ctx, client.WithWait(0), client.WithPriority(f.priority))
+		got, err = send(ctx, client.WithWait(0), client.WithPriority(f.priority))
 	}
 	return got, explainRefusal(ctx, out, c, w.paths, err, f)
 }

@@ -3,6 +3,7 @@ package use
 import (
 	"context"
 	"errors"
+	"time"
 
 	"lockstep/client"
 	"lockstep/client/admin"
@@ -75,7 +76,11 @@ func withdraw(out cli.Output, session *client.Session, refusal error) {
 		timeout = outageEndTimeout
 	}
 	if cli.EndSessionWithin(session, timeout) != nil {
-		out.Notef("the service did not confirm that the request is withdrawn: "+
-			"it may still be granted, and then the lock is free again after at most %v", session.TTL())
+		warnNotWithdrawn(out, session.TTL())
 	}
+}
+
+func warnNotWithdrawn(out cli.Output, ttl time.Duration) {
+	out.Notef("the service did not confirm that the request is withdrawn: "+
+		"it may still be granted, and then the lock is free again after at most %v", ttl)
 }

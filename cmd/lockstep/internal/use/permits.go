@@ -40,7 +40,7 @@ func permitNumbers(
 	ctx context.Context, out cli.Output, c *client.Client, all *client.Grants, locks []client.LockRequest, f lockFlags,
 	options ...client.LockOption,
 ) (map[string]string, error) {
-	ctx, cancel := startupContext(ctx, all, f)
+	ctx, cancel := startupContext(ctx, all.Context(), f)
 	defer cancel()
 	if f.delay > 0 {
 		options = append(options, client.WithLockDelay(f.delay))

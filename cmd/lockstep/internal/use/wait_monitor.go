@@ -1,7 +1,6 @@
 package use
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"lockstep/client"
@@ -33,7 +33,7 @@ const (
 	waitSlack = 2 * time.Second
 	// maxFollowed is how many requests ahead are followed to find a lock that this process runs under.
 	maxFollowed = 16
-	// lockOwner is the owner of the locks that "lockstep lock" and "lockstep acquire" take. Each has one session.
+	// lockOwner is the owner of the locks that "lockstep lock" acquires in its session.
 	lockOwner client.OwnerID = 1
 )
 
@@ -66,7 +66,10 @@ type waitMonitor struct {
 	// timeout is the value of --timeout.
 	timeout time.Duration
 	client  *client.Client
+	// session is nil if the request is for a lease.
 	session *client.Session
+	// id is the ID of the session or lease. It is 0 until a lease is queued or granted.
+	id atomic.Uint64
 	// paths names the locks in the order in which the service lists them.
 	paths []string
 	// quiet: print nothing while waiting.
@@ -75,6 +78,10 @@ type waitMonitor struct {
 	latest bool
 	cancel context.CancelCauseFunc
 }
+
+func (w *waitMonitor) setID(id client.SessionID) { w.id.Store(uint64(id)) }
+
+func (w *waitMonitor) ownID() client.SessionID { return client.SessionID(w.id.Load()) }
 
 // start starts the monitor and returns a context for the request. The context ends if the service stops answering, or if
 // an enclosing command holds the lock. The caller must call the returned function when the request has ended.
@@ -103,7 +110,7 @@ func (w *waitMonitor) maxSilence() time.Duration {
 
 // watchSession cancels the wait when the service has not answered for too long.
 func (w *waitMonitor) watchSession(ctx context.Context) {
-	if w.validity() > w.maxSilence() {
+	if w.session == nil || w.validity() > w.maxSilence() {
 		w.pollService(ctx)
 		return
 	}
@@ -131,6 +138,9 @@ func (w *waitMonitor) watchSession(ctx context.Context) {
 
 // silenceError returns why the service does not answer.
 func (w *waitMonitor) silenceError() error {
+	if w.session == nil {
+		return cli.ErrNoResponse
+	}
 	if refused := w.session.Refusal(); refused != nil {
 		return refused
 	}
@@ -140,7 +150,8 @@ func (w *waitMonitor) silenceError() error {
 // validity is how long the service has been silent when the session enters jeopardy.
 func (w *waitMonitor) validity() time.Duration { return w.session.TTL() - w.session.Grace() }
 
-// pollService replaces watchSession for a session with a long TTL, which would take minutes to notice an outage.
+// pollService replaces watchSession for a lease, and for a session with a long TTL, which would
+// take minutes to notice an outage.
 func (w *waitMonitor) pollService(ctx context.Context) {
 	heard := time.Now()
 	for {
@@ -179,11 +190,11 @@ func (w *waitMonitor) reportProgress(ctx context.Context) {
 	}
 }
 
-// startupContext returns a context for a wait between the grant and the start of the command. It ends when the locks are lost.
+// startupContext returns a context for a wait between the grant and the start of the command. It ends when held does.
 // If the request had a time limit, it also ends then, but not before cli.EndTimeout.
-func startupContext(ctx context.Context, all *client.Grants, f lockFlags) (context.Context, context.CancelFunc) {
+func startupContext(ctx, held context.Context, f lockFlags) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	context.AfterFunc(all.Context(), cancel)
+	context.AfterFunc(held, cancel)
 	if f.try || f.skip || f.waitSet {
 		time.AfterFunc(max(f.wait-time.Since(f.began), cli.EndTimeout), cancel)
 	}
@@ -215,7 +226,7 @@ func (w *waitMonitor) blocker(ctx context.Context) (why, own string) {
 	if err != nil {
 		return ", and for the service to answer", ""
 	}
-	i := slices.IndexFunc(x.Waiters, func(q client.ExplainedWaiter) bool { return q.Session == w.session.ID() })
+	i := slices.IndexFunc(x.Waiters, func(q client.ExplainedWaiter) bool { return q.Session == w.ownID() })
 	if i < 0 {
 		return "", ""
 	}
@@ -315,8 +326,8 @@ func outerSessions(c *client.Client) (sessions []client.SessionID) {
 
 // handleHint returns what to add to a message about a holder, if the handle in the environment is that holder's.
 func handleHint(c *client.Client, holder *client.GrantInfo) string {
-	if h, err := parseHandle(os.Getenv(handleVariable)); err != nil || holder == nil ||
-		cmp.Or(h.Session.Cluster, c.Cluster()) != c.Cluster() || h.Session.Epoch != c.Epoch() || h.Session.Session != holder.Session {
+	h, err := parseHandle(os.Getenv(handleVariable))
+	if err != nil || holder == nil || h.Cluster != c.Cluster() || !slices.Contains(h.Tokens, holder.Token) {
 		return ""
 	}
 	return handleVariable + " names the holder of " + holder.Path +
