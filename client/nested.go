@@ -4,7 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
+
+	"lockstep/api/lockpath"
 )
 
 // outerGrantsKey is the context key for the grants of the enclosing calls of Do.
@@ -71,9 +72,9 @@ func (l *Lock) refuseNested(ctx context.Context, o *lockOptions) error {
 		}
 		var blocks bool
 		switch wanted := l.options.mode; {
-		case below(l.path, g.Path()):
+		case lockpath.IsAncestor(g.Path(), l.path):
 			blocks = excludes(outer.Mode, intent(wanted)) && l.inHierarchy(ctx)
-		case below(g.Path(), l.path):
+		case lockpath.IsAncestor(l.path, g.Path()):
 			blocks = excludes(intent(outer.Mode), wanted) && l.inHierarchy(ctx)
 		case l.path != g.Path():
 		case outer.Mode != ModePermit && wanted != ModePermit:
@@ -103,9 +104,6 @@ func (l *Lock) inHierarchy(ctx context.Context) bool {
 	rules, err := l.session.client.ListRules(ctx, l.path).Collect()
 	return err == nil && len(rules) == 1 && rules[0].Hierarchy
 }
-
-// below reports whether a path lies below another one.
-func below(path, upper string) bool { return strings.HasPrefix(path, upper+"/") }
 
 // intent returns the mode that announces a grant on the locks above it.
 func intent(m Mode) Mode {

@@ -64,7 +64,7 @@ func (st *state) HidesSession(owner, principal string) bool {
 }
 
 func (c *SetACL) check() string {
-	return firstOf(c.checkHeader(), c.List.Check(checkPath, checkPrincipal))
+	return firstOf(c.checkHeader(), c.List.Check(checkPrincipal))
 }
 
 func checkPrincipal(name string) string { return checkText("principal", name, MaxPrincipalBytes) }

@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
 )
@@ -92,7 +93,7 @@ func (e *Engine) belowInTheWay(w *waiter, want *LockRequest, yield func(blocker)
 		return true
 	}
 	for path, l := range e.locks.From(want.Path + "/") {
-		if !within(path, want.Path) {
+		if !lockpath.Contains(want.Path, path) {
 			break
 		}
 		if !e.spendStep() {

@@ -1,6 +1,8 @@
 package engine
 
-import "strings"
+import (
+	"lockstep/api/lockpath"
+)
 
 // checkCapacity refuses a request that would exceed a limit. Waiting requests count as if they were
 // granted, so a grant never hits a limit.
@@ -19,7 +21,7 @@ func (e *Engine) checkCapacity(s *session, w *waiter, waits bool) Result {
 	}
 	namespace := ""
 	for i := range w.requested {
-		if next := namespaceOf(w.requested[i].Path); e.acl != nil && missing > 0 && next != namespace {
+		if next := lockpath.Namespace(w.requested[i].Path); e.acl != nil && missing > 0 && next != namespace {
 			namespace = next
 			if refusal := e.overNamespaceQuota(namespace, func() int { return e.missingIn(w, namespace) }); refusal != nil {
 				return refusal
@@ -53,7 +55,7 @@ func (e *Engine) missingIn(w *waiter, namespace string) (n int) {
 	if i, stands := w.standsAt(namespace); stands {
 		missing(w.places[i])
 	}
-	for i, _ := w.standsAt(namespace + "/"); i < len(w.places) && strings.HasPrefix(w.places[i].path, namespace+"/"); i++ {
+	for i, _ := w.standsAt(namespace + "/"); i < len(w.places) && lockpath.IsAncestor(namespace, w.places[i].path); i++ {
 		missing(w.places[i])
 	}
 	return n

@@ -2,10 +2,10 @@ package engine
 
 import (
 	"fmt"
-	"strings"
 	"time"
 	"unicode/utf8"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
 )
@@ -104,11 +104,13 @@ func checkSpan(name string, d, low, high time.Duration) string {
 	return ""
 }
 
-func checkPath(path string) string {
-	if err := CheckPath(path); err != nil {
-		return strings.TrimPrefix(err.Error(), "engine: ")
+func checkPath(path string) string { return errorText(lockpath.Validate(path)) }
+
+func errorText(err error) string {
+	if err == nil {
+		return ""
 	}
-	return ""
+	return err.Error()
 }
 
 func (r *Request) checkHeader() string {

@@ -1,6 +1,9 @@
 package engine
 
-import "lockstep/engine/rights"
+import (
+	"lockstep/api/lockpath"
+	"lockstep/engine/rights"
+)
 
 // Lengths of the shortest encodings. They allow refusing a count before memory is allocated for it.
 const (
@@ -88,7 +91,7 @@ func (x codec) rules(r *rules) codec {
 	if x.writes() {
 		return x
 	}
-	return x.must(r.path == everything || CheckPath(r.path) == nil).must(r.Policy.Valid() && r.Scheme.Valid())
+	return x.must(r.path == everything || lockpath.Validate(r.path) == nil).must(r.Policy.Valid() && r.Scheme.Valid())
 }
 
 // accessList encodes an access control list.
@@ -132,7 +135,7 @@ func (x codec) acl(a *acl) codec {
 	if x.writes() {
 		return x
 	}
-	return x.must(a.version > 0 && a.Settled() && a.Check(checkPath, checkPrincipal) == "" && (len(a.Rules) == 0 || a.Governed()))
+	return x.must(a.version > 0 && a.Settled() && a.Check(checkPrincipal) == "" && (len(a.Rules) == 0 || a.Governed()))
 }
 
 func (x codec) links(links *[]Link) codec {
@@ -236,7 +239,7 @@ func (x codec) lock(l *lock) codec {
 	if x.writes() {
 		return x
 	}
-	return x.must(CheckPath(l.path) == nil)
+	return x.must(lockpath.Validate(l.path) == nil)
 }
 
 func (x codec) holders(l *lock) codec {

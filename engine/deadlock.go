@@ -3,6 +3,7 @@ package engine
 import (
 	"slices"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/cow"
 	"lockstep/engine/queue"
 	"lockstep/internal/probe"
@@ -129,7 +130,7 @@ func (e *Engine) awaitedFor(o Outer) bool {
 			return false
 		}
 		grants++
-		if grants > maxGrantsExamined || !e.spendSteps(depth(k.path)) {
+		if grants > maxGrantsExamined || !e.spendSteps(lockpath.Depth(k.path)) {
 			return true
 		}
 		l, _ := e.findLock(k.path)
@@ -222,7 +223,7 @@ func (s *Deadlock) namespace() string {
 	if len(s.Links) == 0 {
 		return ""
 	}
-	return namespaceOf(s.Links[0].Path)
+	return lockpath.Namespace(s.Links[0].Path)
 }
 
 // waitOf returns the request for which an owner waits, or nil. It ignores requests that can no

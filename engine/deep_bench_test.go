@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/rights"
 )
 
@@ -15,7 +16,8 @@ import (
 func deepest(locks int) []LockRequest {
 	requested := make([]LockRequest, locks)
 	for i := range requested {
-		requested[i] = LockRequest{Path: fmt.Sprintf("/eve/%02d%s", i, strings.Repeat("/dddddddddddddd", MaxPathSegments-2)), Mode: Exclusive}
+		path := fmt.Sprintf("/eve/%02d%s", i, strings.Repeat("/dddddddddddddd", lockpath.MaxSegments-2))
+		requested[i] = LockRequest{Path: path, Mode: Exclusive}
 	}
 	return requested
 }

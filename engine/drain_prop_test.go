@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/routes"
 )
 
@@ -14,7 +15,7 @@ import (
 func (w *world) routesOne(t *rapid.T) Command {
 	header, table, last := w.header(t), w.known.Routes(), w.known.LastToken()
 	path := oneOf(t, propPaths, "path")
-	r := routes.Range{Prefix: oneOf(t, []string{routes.Root, namespaceOf(path)}, "prefix")}
+	r := routes.Range{Prefix: oneOf(t, []string{routes.Root, lockpath.Namespace(path)}, "prefix")}
 	if table != nil && table.Routes.IsSpread(r.Prefix) {
 		r.First, r.Slots = routes.Slot(path), 1
 	}

@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 
+	"lockstep/api/lockpath"
 	"lockstep/internal/probe"
 )
 
@@ -55,10 +56,10 @@ func (e *Engine) fireDue() {
 			e.spend(movesPerEnd * e.movesOf(item.waiter))
 			e.endWait(item.waiter, EndWaitTimedOut)
 		case dueHold:
-			e.spend(depth(item.path))
+			e.spend(lockpath.Depth(item.path))
 			e.endGrant(item.path, item.token, EndHoldEnded)
 		case dueLockDelay:
-			e.spend(depth(item.path))
+			e.spend(lockpath.Depth(item.path))
 			e.reopen(item.path, key.since)
 		case dueClaim:
 			e.abandon(SessionID(key.since.Index - claimsFollow))

@@ -1,6 +1,9 @@
 package engine
 
-import "lockstep/internal/probe"
+import (
+	"lockstep/api/lockpath"
+	"lockstep/internal/probe"
+)
 
 // endGracefully ends a session at the request of its client.
 func (e *Engine) endGracefully(s *session, _ *EndSession) Result {
@@ -55,7 +58,7 @@ func (e *Engine) free(s *session) {
 	for s.grants > 0 && e.freeable > 0 && e.moves > 0 {
 		e.freeable--
 		token, path, _ := s.own.grants.Min()
-		e.spend(depth(path))
+		e.spend(lockpath.Depth(path))
 		if !e.leaveBehind(s, path, token, reason) {
 			e.endGrant(path, token, reason)
 		}

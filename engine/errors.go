@@ -28,9 +28,6 @@ var (
 	// the configured ones. Replicas with different limits would diverge.
 	ErrLimits = errors.New("engine: snapshot written with different limits")
 
-	// ErrPath is returned by CheckPath, wrapped with the reason.
-	ErrPath = errors.New("engine: the path is not valid")
-
 	// ErrConfig is returned by Config.Validate, wrapped with the name of the field.
 	ErrConfig = errors.New("engine: configuration")
 

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"lockstep/api/lockpath"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
 )
@@ -186,7 +187,7 @@ func (e *Engine) lockDelaysInTheWay(w *waiter, tell func(InTheWay) bool) {
 		searchSteps := 0
 		for path, l := range e.locks.From(want.Path + "/") {
 			searchSteps++
-			if searchSteps > maxLocksExamined || !within(path, want.Path) || !at(l, 0, want.Mode, true) {
+			if searchSteps > maxLocksExamined || !lockpath.Contains(want.Path, path) || !at(l, 0, want.Mode, true) {
 				break
 			}
 		}

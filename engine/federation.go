@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/rights"
 	"lockstep/engine/routes"
 )
@@ -164,10 +165,10 @@ func (e *Engine) refuseUses(uses []use) *Refused {
 
 // moveTogether reports whether no move of slots can separate two paths.
 func moveTogether(all routes.Routes, a, b string) bool {
-	if !all.IsSpread(namespaceOf(a)) && !all.IsSpread(namespaceOf(b)) {
+	if !all.IsSpread(lockpath.Namespace(a)) && !all.IsSpread(lockpath.Namespace(b)) {
 		return true
 	}
-	return namespaceOf(a) == namespaceOf(b) && routes.Slot(a) == routes.Slot(b)
+	return lockpath.Namespace(a) == lockpath.Namespace(b) && routes.Slot(a) == routes.Slot(b)
 }
 
 // checkLeaseRoutes is checkRoutes for a new lease. Its refusal leaves no receipt, so that the caller can try again with the same secret.

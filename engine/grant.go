@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"lockstep/api/lockpath"
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
 	"lockstep/internal/probe"
@@ -100,7 +101,7 @@ func (e *Engine) announce(places []place, token Token) {
 // withdraw removes a grant or lock delay from the counts of the locks above.
 func (e *Engine) withdraw(path string, m Mode) {
 	if e.rulesOf(path).Hierarchy {
-		for up := range above(path) {
+		for up := range lockpath.Ancestors(path) {
 			l, _ := e.findLock(up)
 			e.touchLock(l).granted.Remove(mode.Intent(m))
 		}
@@ -110,7 +111,7 @@ func (e *Engine) withdraw(path string, m Mode) {
 // touchAll calls touch for a lock and, in a namespace with hierarchy, for all locks above it.
 func (e *Engine) touchAll(l *lock) {
 	if e.rulesOf(l.path).Hierarchy {
-		for up := range above(l.path) {
+		for up := range lockpath.Ancestors(l.path) {
 			l, _ := e.findLock(up)
 			e.touch(l)
 		}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"lockstep/api/lockpath"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
 )
@@ -223,7 +224,8 @@ func (g *graph) counting(l *lock, m Mode, yield func(to int32, has *grant)) {
 	announced := (m == IntentShared || m == IntentExclusive) && g.rulesOf(l.path).Hierarchy
 	records := l.holders.len()
 	if announced {
-		records += g.locks.Rank(l.path+"0") - g.locks.Rank(l.path+"/")
+		from, to := lockpath.DescendantRange(l.path)
+		records += g.locks.Rank(to) - g.locks.Rank(from)
 	}
 	if records > stepsPerCarrier*g.carriers.Len() {
 		g.carrying(l, m, announced, yield)
@@ -244,7 +246,7 @@ func (g *graph) counting(l *lock, m Mode, yield func(to int32, has *grant)) {
 	holders(l, func(m Mode) Mode { return m })
 	if announced {
 		for path, below := range g.locks.From(l.path + "/") {
-			if !within(path, l.path) || !g.spendStep() {
+			if !lockpath.Contains(l.path, path) || !g.spendStep() {
 				return
 			}
 			holders(below, mode.Intent)
@@ -298,7 +300,7 @@ func (g *graph) counted(l *lock, m Mode, announced bool, s *session, owner Owner
 		return nil
 	}
 	for k, token := range s.own.owned.From(ownKey{owner, m, l.path + "/"}) {
-		if k.owner != owner || k.intent != m || !within(k.path, l.path) || !g.spendStep() {
+		if k.owner != owner || k.intent != m || !lockpath.Contains(l.path, k.path) || !g.spendStep() {
 			break
 		}
 		below, _ := g.findLock(k.path)

@@ -2,8 +2,8 @@ package engine
 
 import (
 	"slices"
-	"strings"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/mode"
 )
 
@@ -23,7 +23,7 @@ func holdersCompatible(e *Engine, l *lock) error {
 	if !e.rulesOf(l.path).Hierarchy || len(l.holdings()) == 0 {
 		return nil
 	}
-	for up := range above(l.path) {
+	for up := range lockpath.Ancestors(l.path) {
 		whole, found := e.locks.Get(up)
 		if !found {
 			return violated("%q has no record", up)
@@ -146,7 +146,7 @@ func ownersHoldOnce(_ *Engine, l *lock) error {
 // the lock above since, so only locks with none above are checked.
 func noOvertaking(e *Engine, l *lock) error {
 	r := e.rulesOf(l.path)
-	if l.line == nil || r.Policy != FIFO || r.Hierarchy && strings.LastIndexByte(l.path, '/') > 0 {
+	if l.line == nil || r.Policy != FIFO || r.Hierarchy && lockpath.Depth(l.path) > 1 {
 		return nil
 	}
 	for g := range l.holders.all() {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"lockstep/api/lockpath"
 )
 
 // A key is a lease of one exclusive lock, as clients of Redis take them. It has a value instead of a secret, is found by its
@@ -103,7 +105,7 @@ func (c *ChangeKeys) check() string {
 		if wrong := firstOf(checkPath(k.Path), k.check()); wrong != "" {
 			return wrong
 		}
-		if i > 0 && (k.Path <= c.Keys[i-1].Path || depth(k.Path) != depth(c.Keys[0].Path)) {
+		if i > 0 && (k.Path <= c.Keys[i-1].Path || lockpath.Depth(k.Path) != lockpath.Depth(c.Keys[0].Path)) {
 			return "the paths of the keys must be in ascending order, and have the same number of segments"
 		}
 		if k.Action == KeyPut || k.Data != "" {
@@ -118,8 +120,8 @@ func (c *ChangeKeys) check() string {
 
 func (k *KeyChange) check() string {
 	switch {
-	case depth(k.Path) > plainPlaces:
-		return fmt.Sprintf("the path of a key has %d segments, at most %d are allowed", depth(k.Path), plainPlaces)
+	case lockpath.Depth(k.Path) > plainPlaces:
+		return fmt.Sprintf("the path of a key has %d segments, at most %d are allowed", lockpath.Depth(k.Path), plainPlaces)
 	case k.Action > KeyDelete:
 		return "the action for a key is unknown"
 	case k.Action != 0 && k.Blocked, k.Action > KeyPut && k.Token == 0:

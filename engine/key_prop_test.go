@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"lockstep/api/lockpath"
 )
 
 // keysOne changes some keys, and mostly expects what they are.
@@ -16,7 +18,7 @@ func (w *world) keysOne(t *rapid.T) *ChangeKeys {
 	c.Principal = oneOf(t, []string{"p", "p", "q", "r"}, "principal")
 	one := oneOf(t, propPaths, "path")
 	for _, path := range propPaths {
-		if path != one && (depth(path) != depth(one) || pick(t, 3, "and") < 2) {
+		if path != one && (lockpath.Depth(path) != lockpath.Depth(one) || pick(t, 3, "and") < 2) {
 			continue
 		}
 		k := changeOf(w.known, path, oneOf(t, []KeyAction{KeyHold, KeyDelete, KeyPut, KeyHold, 0}, "action"), w.span(t))

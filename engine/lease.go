@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/logtime"
 	"lockstep/internal/probe"
 )
@@ -178,7 +179,7 @@ func (e *Engine) abandon(id SessionID) {
 		e.spend(movesPerEnd * e.movesOf(w))
 	}
 	for _, path := range s.own.grants.All() {
-		e.spend(depth(path))
+		e.spend(lockpath.Depth(path))
 	}
 	e.empty(s, EndAbandoned, EndAbandoned)
 }
@@ -246,7 +247,7 @@ func (e *Engine) chargeForLease(principal string, s *session) Result {
 	}
 	weight := 0
 	for _, path := range s.own.grants.All() {
-		weight += weightOf(depth(path))
+		weight += weightOf(lockpath.Depth(path))
 	}
 	for _, w := range s.own.waits.All() {
 		weight += max(len(w.requested), weightOf(len(w.places)))

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/rights"
 )
 
@@ -103,7 +104,7 @@ func refusedOrSound(t *testing.T, whole *Engine, commands func(*Engine) []Comman
 func TestLongestReceiptIsRestored(t *testing.T) {
 	tr := newTrial(t, nil)
 	tr.fine(tr.do(&SetACL{Request: tr.request(1), List: rights.List{Rules: []rights.Rule{{Principal: "p", Path: "/", Verbs: rights.Admin}}}}))
-	c := leaseOf(0, "/"+strings.Repeat("x", MaxPathBytes-1))
+	c := leaseOf(0, "/"+strings.Repeat("x", lockpath.MaxBytes-1))
 	c.Principal = "stranger"
 	require.Equal(t, ReasonForbidden, tr.do(c).(*Refused).Reason)
 	require.LessOrEqual(t, tr.UsageOf("stranger").Memory, memoryOfLease, "the room for a lease covers its receipt")
@@ -139,7 +140,7 @@ func TestFullMemoryRefusesOnlyNewLeases(t *testing.T) {
 }
 
 func TestLimitOfLocksThatLeasesChangeAtOnce(t *testing.T) {
-	for levels, most := range map[int]int{1: 33, MaxPathSegments - 1: 5} {
+	for levels, most := range map[int]int{1: 33, lockpath.MaxSegments - 1: 5} {
 		tr := newTrial(t, nil)
 		above := strings.Repeat("/d", levels)
 		many := leaseOf(0, above+"/first")

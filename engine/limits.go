@@ -29,9 +29,6 @@ const (
 	// MaxLogTime bounds the time stamps of entries, so that no deadline overflows.
 	MaxLogTime = logtime.End
 
-	// MaxPathBytes and MaxPathSegments bound a lock's path.
-	MaxPathBytes    = 512
-	MaxPathSegments = 32
 	// MaxPrincipalBytes, MaxLabelBytes and MaxNodeBytes bound names.
 	MaxPrincipalBytes = 256
 	MaxLabelBytes     = 256

@@ -2,8 +2,8 @@ package engine
 
 import (
 	"slices"
-	"strings"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
@@ -172,8 +172,8 @@ func (e *Engine) makeLock(path string) *lock {
 	l.generation = e.generation
 	l.path = path
 	l.base = e.lastToken
-	if i := strings.LastIndexByte(path, '/'); i > 0 && e.rulesOf(path).Hierarchy {
-		if up, found := e.findLock(path[:i]); found {
+	if parent := lockpath.Parent(path); parent != lockpath.Root && e.rulesOf(path).Hierarchy {
+		if up, found := e.findLock(parent); found {
 			l.base = up.base
 			var last [mode.Last]Token
 			for m := range mode.All.All() {

@@ -6,13 +6,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lockstep/api/lockpath"
 )
 
 // BenchmarkMemoryOfLimits fills each limit in the way that takes most memory, and reports how much a node would use with
 // DefaultLimits. docs/reference.md states the sum.
 func BenchmarkMemoryOfLimits(b *testing.B) {
 	const scale = 40
-	long := strings.Repeat("x", MaxPathBytes-40)
+	long := strings.Repeat("x", lockpath.MaxBytes-40)
 	for name, fill := range map[string]func(d *desk, i int) Command{
 		"locks": func(d *desk, i int) Command {
 			return &Acquire{Request: d.header(0), Owner: 1, Path: fmt.Sprintf("/%s/%d", long, i), Mode: Exclusive}
@@ -103,7 +105,7 @@ func BenchmarkMemoryOfLeases(b *testing.B) {
 	for name, c := range map[string]struct {
 		path, label int
 		waited      bool
-	}{"usual": {16, 32, false}, "largest": {MaxPathBytes, MaxLabelBytes, true}} {
+	}{"usual": {16, 32, false}, "largest": {lockpath.MaxBytes, MaxLabelBytes, true}} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
 				d := &desk{tb: b, e: openSessions(b, 0), now: 1}

@@ -3,6 +3,7 @@ package engine
 import (
 	"time"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/mode"
 	"lockstep/engine/rights"
 )
@@ -27,7 +28,7 @@ func (s *FilteredView) Neighbors(path string, limit int) (n Neighbors) {
 	if !s.view.rulesOf(path).Hierarchy {
 		return n
 	}
-	for up := range above(path) {
+	for up := range lockpath.Ancestors(path) {
 		if l, found := s.view.locks.Get(up); found && s.Reads(up) {
 			n.add(l, limit, func(m Mode) bool { return m != mode.Intent(m) })
 		}

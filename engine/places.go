@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/mode"
 )
 
@@ -30,7 +31,7 @@ func (e *Engine) places(dst []place, requested []LockRequest) []place {
 	for i := range requested {
 		w := &requested[i]
 		if e.rulesOf(w.Path).Hierarchy {
-			for above := range above(w.Path) {
+			for above := range lockpath.Ancestors(w.Path) {
 				dst = append(dst, place{above, mode.Intent(w.Mode)})
 			}
 		}
@@ -49,26 +50,4 @@ func (e *Engine) places(dst []place, requested []LockRequest) []place {
 		}
 	}
 	return joined
-}
-
-// above yields the paths above a lock, starting with the first segment.
-func above(path string) func(yield func(string) bool) {
-	return func(yield func(string) bool) {
-		for i := 1; i < len(path); i++ {
-			if path[i] == '/' && !yield(path[:i]) {
-				return
-			}
-		}
-	}
-}
-
-// namespaceOf returns the namespace of a path, which is its first segment. That of "/" is "/".
-func namespaceOf(path string) string {
-	if len(path) <= len(everything) {
-		return path
-	}
-	if i := strings.IndexByte(path[1:], '/'); i >= 0 {
-		return path[:i+1]
-	}
-	return path
 }

@@ -1,6 +1,10 @@
 package engine
 
-import "fmt"
+import (
+	"fmt"
+
+	"lockstep/api/lockpath"
+)
 
 // overQuota refuses a request for locks that would exceed the quota of its principal, and otherwise
 // returns nil. Waiting requests count as if they were granted, and so does what the principal has left behind.
@@ -51,7 +55,8 @@ func (e *Engine) overNamespaceQuota(namespace string, more func() int) Result {
 	if needs == 0 {
 		return nil
 	}
-	used := e.locks.Rank(namespace+"0") - e.locks.Rank(namespace+"/") // '0' is the byte after '/'
+	from, to := lockpath.DescendantRange(namespace)
+	used := e.locks.Rank(to) - e.locks.Rank(from)
 	if _, found := e.findLock(namespace); found {
 		used++
 	}

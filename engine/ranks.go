@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
@@ -111,7 +112,7 @@ func (e *Engine) reindexWaiter(s *session, path string, g *grant) *waiter {
 			counted++
 		}
 	}
-	if counted == 0 && !within(w.stuck.path, path) {
+	if counted == 0 && !lockpath.Contains(path, w.stuck.path) {
 		return nil
 	}
 	at, _ := w.standsAt(w.stuck.path)

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"io"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/fingerprint"
 	"lockstep/engine/mode"
 )
@@ -220,7 +221,7 @@ func (e *Engine) restoreAbove(path string, m Mode) error {
 	if !e.rulesOf(path).Hierarchy {
 		return nil
 	}
-	for up := range above(path) {
+	for up := range lockpath.Ancestors(path) {
 		l, found := e.locks.Get(up)
 		if !found {
 			return fmt.Errorf("%w: %q is in use, but %q has no record", ErrCorrupt, path, up)

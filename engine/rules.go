@@ -3,6 +3,7 @@ package engine
 import (
 	"time"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/queue"
 )
 
@@ -76,7 +77,7 @@ type rules struct {
 }
 
 // everything is the path of the rules for namespaces without rules of their own.
-const everything = "/"
+const everything = lockpath.Root
 
 var defaults = &rules{Rules: DefaultRules()}
 
@@ -89,7 +90,7 @@ func (st *state) rulesOf(path string) *rules {
 	if r, found := st.rules.Get(path); found {
 		return r
 	}
-	if r, found := st.rules.Get(namespaceOf(path)); found {
+	if r, found := st.rules.Get(lockpath.Namespace(path)); found {
 		return r
 	}
 	if r, found := st.rules.Get(everything); found {

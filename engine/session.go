@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 )
@@ -193,8 +194,9 @@ func (s *session) asks(owner OwnerID) bool {
 // path.
 func (s *session) holdsBehind(owner OwnerID, path string) bool {
 	for _, intent := range [...]Mode{IntentShared, IntentExclusive} {
-		k, _, found := s.own.owned.Before(ownKey{owner, intent, namespaceOf(path) + "0"})
-		if found && k.owner == owner && k.intent == intent && k.path > path && namespaceOf(k.path) == namespaceOf(path) {
+		_, end := lockpath.DescendantRange(lockpath.Namespace(path))
+		k, _, found := s.own.owned.Before(ownKey{owner, intent, end})
+		if found && k.owner == owner && k.intent == intent && k.path > path && lockpath.Namespace(k.path) == lockpath.Namespace(path) {
 			return true
 		}
 	}
@@ -220,8 +222,8 @@ func (s *session) holdsAny(owner OwnerID, path string) bool {
 
 // below counts an owner's grants below a path that are announced above in mode intent.
 func (s *session) below(owner OwnerID, intent Mode, path string) uint32 {
-	// '0' is the byte after '/', so this range contains exactly the paths below path.
-	from, to := ownKey{owner, intent, path + "/"}, ownKey{owner, intent, path + "0"}
+	start, end := lockpath.DescendantRange(path)
+	from, to := ownKey{owner, intent, start}, ownKey{owner, intent, end}
 	return uint32(s.own.owned.Rank(to) - s.own.owned.Rank(from))
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
 	"lockstep/internal/probe"
@@ -12,7 +13,7 @@ import (
 // setRules changes how the locks of a namespace are queued and granted. It requeues all waiting
 // requests.
 func (e *Engine) setRules(s *session, c *SetRules) Result {
-	namespace := namespaceOf(c.Path)
+	namespace := lockpath.Namespace(c.Path)
 	present := e.rulesOf(c.Path).Rules
 	own, set := e.rules.Get(c.Path)
 	if c.Hierarchy == Unset && !set {
@@ -77,7 +78,7 @@ func (c *SetRules) change(r Rules) Rules {
 
 // rulesWithout returns the rules that would apply at a path if it had none of its own.
 func (e *Engine) rulesWithout(path string) Rules {
-	for _, up := range [...]string{namespaceOf(path), everything} {
+	for _, up := range [...]string{lockpath.Namespace(path), everything} {
 		if r, set := e.rules.Get(up); set && up != path {
 			return r.Rules
 		}
@@ -114,7 +115,7 @@ func (e *Engine) dropRules(r *rules) {
 func (e *Engine) adapt(namespace string, r Rules, since Position, none bool) {
 	var below []*rules
 	for path, own := range e.rules.From(namespace + "/") {
-		if !within(path, namespace) {
+		if !lockpath.Contains(namespace, path) {
 			break
 		}
 		below = append(below, own)

@@ -1,8 +1,7 @@
 package engine
 
 import (
-	"strings"
-
+	"lockstep/api/lockpath"
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
@@ -243,8 +242,8 @@ func (e *Engine) notKeptOut(path string, s *session, owner OwnerID, ahead mode.S
 	if ahead == 0 || !e.rulesOf(path).Hierarchy {
 		return ahead
 	}
-	for i := strings.LastIndexByte(path, '/'); i > 0; i = strings.LastIndexByte(path[:i], '/') {
-		l, found := e.findLock(path[:i])
+	for up := range lockpath.Ancestors(path) {
+		l, found := e.findLock(up)
 		if !found {
 			continue
 		}

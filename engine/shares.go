@@ -1,6 +1,9 @@
 package engine
 
-import "lockstep/engine/rights"
+import (
+	"lockstep/api/lockpath"
+	"lockstep/engine/rights"
+)
 
 // Principals share the cluster's limited resources: sessions, locks, memory, bytes of values, and rules. All that a
 // principal uses is charged to it, also what outlives its sessions; see leftover.go.
@@ -36,7 +39,7 @@ func (e *Engine) exceeded(of *rights.Of, name string, limit uint64, used, own in
 // The locks above it take room, too, and often several locks share them.
 const segmentsPerLock = 4
 
-func shareOf(path string) int { return (depth(path) + segmentsPerLock - 1) / segmentsPerLock }
+func shareOf(path string) int { return (lockpath.Depth(path) + segmentsPerLock - 1) / segmentsPerLock }
 
 func shareOfEach(requested []LockRequest) (share int) {
 	for i := range requested {

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/fingerprint"
 	"lockstep/engine/rights"
 )
@@ -370,7 +371,7 @@ func TestLargestRecordsFit(t *testing.T) {
 		mode: Exclusive, count: MaxCount, incarnation: 1<<32 - 1, age: most,
 		rare: &terms{waiter: most, until: MaxLogTime, delay: MaxDelay, permits: MaxPermits, first: most},
 	})
-	assert.Less(t, (1<<17)*len(x.data)+MaxSources*2*MaxLinkBytes+1024, maxRecordBytes)
+	assert.Less(t, (1<<17)*len(x.data)+MaxSources*2*lockpath.MaxLinkBytes+1024, maxRecordBytes)
 
 	s := &session{endedWaits: []WaitOutcome{{Waiter: most, Sequence: MaxSequence, Token: most, Reason: EndCancelled, Position: top}}}
 	s.incarnation, s.client = 1, new(Client)
@@ -378,7 +379,7 @@ func TestLargestRecordsFit(t *testing.T) {
 	s.endedWaits = nil
 	outcome := with - len(appendSession(nil, s))
 	g := Grant{
-		Path: "/" + string(make([]byte, MaxPathBytes)), Session: most, Owner: most, Mode: Shared, Token: most, Floor: most, Count: MaxCount,
+		Path: "/" + string(make([]byte, lockpath.MaxBytes)), Session: most, Owner: most, Mode: Shared, Token: most, Floor: most, Count: MaxCount,
 		Since: top, SinceTime: MaxLogTime, Waiter: most, Until: MaxLogTime, Permits: MaxPermits,
 	}
 	s.replies = []reply{{result: &Granted{Grant: g, And: slices.Repeat([]Grant{g}, MaxLocksAtOnce-1)}}}

@@ -2,12 +2,11 @@ package engine
 
 import (
 	"fmt"
-	"strings"
+
+	"lockstep/api/lockpath"
 )
 
 const (
-	// MaxLinkBytes is the length of the longest link.
-	MaxLinkBytes = 512
 	// TraceContextBytes is the length of a trace context.
 	TraceContextBytes = 25
 	// TraceIDBytes is the length of the trace ID, with which a trace context begins.
@@ -24,34 +23,10 @@ const (
 // Source names the work for which a lock was requested. It decides nothing, so a retry with another source is the same request. A
 // Source is never empty, and never changes.
 type Source struct {
-	// Link is the address of the holder's job, or empty. See CheckLink.
+	// Link is the address of the holder's job, or empty. See lockpath.ValidateLink.
 	Link string
 	// TraceContext has TraceContextBytes bytes, or is empty. The engine does not interpret it.
 	TraceContext string
-}
-
-// CheckLink returns what is wrong with a link, or "". It accepts the empty link, and absolute http and https URLs without credentials.
-// The result does not quote the link, which may contain a password.
-//
-// It does not use net/url, because replicas must agree even if different versions of Go have built them.
-func CheckLink(link string) string {
-	scheme, authority, _ := strings.Cut(link, "://")
-	if end := strings.IndexAny(authority, "/?#"); end >= 0 {
-		authority = authority[:end]
-	}
-	switch {
-	case link == "":
-		return ""
-	case len(link) > MaxLinkBytes:
-		return fmt.Sprintf("the link has %d bytes, at most %d are allowed", len(link), MaxLinkBytes)
-	case !strings.EqualFold(scheme, "http") && !strings.EqualFold(scheme, "https") || authority == "" || authority[0] == ':':
-		return "the link must begin with http:// or https:// and the name of a host"
-	case strings.ContainsFunc(link, func(r rune) bool { return r <= ' ' || r > '~' || r == '\\' }):
-		return "the link contains a space, a backslash or a character that is not printable ASCII: percent-encode it"
-	case strings.Contains(authority, "@"):
-		return "the link contains a user name or password, which others would see: leave it out"
-	}
-	return ""
 }
 
 func (s *Source) check() string {
@@ -63,7 +38,7 @@ func (s *Source) check() string {
 	case s.TraceContext != "" && len(s.TraceContext) != TraceContextBytes:
 		return fmt.Sprintf("the trace context has %d bytes: want %d", len(s.TraceContext), TraceContextBytes)
 	}
-	return CheckLink(s.Link)
+	return errorText(lockpath.ValidateLink(s.Link))
 }
 
 // Bytes returns the length of the source's texts, or 0 if s is nil.

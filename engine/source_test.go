@@ -2,22 +2,12 @@ package engine
 
 import (
 	"bytes"
-	"net/url"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-)
-
-var (
-	goodLinks = []string{"http://ci", "HTTPS://[::1]:8080/a@b?q=<b>#c", "https://ci/" + strings.Repeat("x", MaxLinkBytes-11)}
-	badLinks  = []string{
-		"javascript:alert(1)", "javascript://ci/%0Aalert(1)", "//ci", "/job", "https:ci", "https://", "https:///job", "http://:80", " http://ci",
-		"https://me:hunter2@ci", "https://ci\\@evil", "http://ci/\n", "http://ci/\x7f", "http://ci/\u202e", "http://ci/\xff", "http\u017f://ci",
-		goodLinks[2] + "x",
-	}
 )
 
 func sourceOf(job string) *Source {
@@ -34,10 +24,7 @@ func withSources() *Engine {
 }
 
 func TestOnlyWebAddressesAreLinks(t *testing.T) {
-	for _, link := range goodLinks {
-		assert.Empty(t, CheckLink(link))
-	}
-	for _, link := range badLinks {
+	for _, link := range []string{"javascript:alert(1)", "https://me:hunter2@ci"} {
 		c := leaseOf(10, "/a")
 		c.Source = &Source{Link: link}
 		refusal, refused := applyAfter(withLeases(), 0, c)[0].(*Refused)
@@ -45,19 +32,6 @@ func TestOnlyWebAddressesAreLinks(t *testing.T) {
 		assert.Contains(t, refusal.Detail, "the link")
 		assert.NotContains(t, refusal.Detail, "hunter2")
 	}
-}
-
-func FuzzCheckLink(f *testing.F) {
-	for _, link := range append(goodLinks, badLinks...) {
-		f.Add(link)
-	}
-	f.Fuzz(func(t *testing.T, link string) {
-		if u, err := url.Parse(link); CheckLink(link) == "" && link != "" && err == nil {
-			require.Contains(t, []string{"http", "https"}, u.Scheme)
-			require.NotEmpty(t, u.Host)
-			require.Nil(t, u.User)
-		}
-	})
 }
 
 func TestSourceStaysWithItsRequest(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"iter"
 	"slices"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/mode"
 )
 
@@ -121,7 +122,7 @@ func (s *survey) below(k grantsKey) *vertex {
 	s.heldBelow[k.lock.path] = append(s.heldBelow[k.lock.path], v)
 	oldest, examined := grantsKey{except: k.except}, 0
 	for path, l := range s.e.locks.From(k.lock.path + "/") {
-		if !within(path, k.lock.path) || oldest.lock != nil && examined >= maxLocksExamined || !s.afford(&k) {
+		if !lockpath.Contains(k.lock.path, path) || oldest.lock != nil && examined >= maxLocksExamined || !s.afford(&k) {
 			break
 		}
 		examined++
@@ -195,7 +196,7 @@ func (s *survey) addOwners() {
 
 // announce makes the vertices above a grant wait for it.
 func (s *survey) announce(k ownKey, token Token) {
-	for path := range above(k.path) {
+	for path := range lockpath.Ancestors(k.path) {
 		for _, v := range s.affordable(s.heldBelow[path]) {
 			l, _ := s.e.findLock(k.path)
 			if g, _ := l.holders.get(token); k.intent == v.grants.mode && !v.grants.excepts(g) {

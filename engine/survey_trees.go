@@ -3,6 +3,8 @@ package engine
 import (
 	"cmp"
 	"slices"
+
+	"lockstep/api/lockpath"
 )
 
 // branch is a lock in a tree of waits.
@@ -184,7 +186,7 @@ func (f *forest) weigh(root *branch) {
 		}
 	}
 	for _, b := range slices.Backward(downward) {
-		b.selected = b.lock != nil && within(b.lock.path, f.query.Prefix)
+		b.selected = b.lock != nil && lockpath.Contains(f.query.Prefix, b.lock.path)
 		for _, t := range b.requests {
 			f.step()
 			t.include(f.burdenOf(t.waiter))
@@ -198,7 +200,9 @@ func (f *forest) weigh(root *branch) {
 
 func (f *forest) burdenOf(w *waiter) burden {
 	b := burden{oldest: w.sinceTime, waited: max(f.query.Now.Sub(w.sinceTime).Seconds(), 0)}
-	b.selected = slices.ContainsFunc(w.requested, func(r LockRequest) bool { return within(r.Path, f.query.Prefix) && f.view.Reads(r.Path) })
+	b.selected = slices.ContainsFunc(w.requested, func(r LockRequest) bool {
+		return lockpath.Contains(f.query.Prefix, r.Path) && f.view.Reads(r.Path)
+	})
 	if w.id != 0 {
 		b.waiters = 1
 	}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"lockstep/api/lockpath"
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
 	"lockstep/engine/rights"
@@ -167,7 +168,7 @@ func (e *Engine) checkValueCapacity(s *session, l *lock, c *SetValue) Result {
 	if refusal := e.exceeded(of, limitLocks, uint64(e.limits.Locks), e.locks.Len()+1, locks); refusal != nil {
 		return refusal
 	}
-	return e.overNamespaceQuota(namespaceOf(c.Path), func() int { return 1 })
+	return e.overNamespaceQuota(lockpath.Namespace(c.Path), func() int { return 1 })
 }
 
 // mayWrite refuses a write that its token, or the lack of one, does not allow.

@@ -3,6 +3,8 @@ package engine
 import (
 	"iter"
 	"strings"
+
+	"lockstep/api/lockpath"
 )
 
 // View is the state at the moment when Engine.View was called. It never changes, and any number of
@@ -73,7 +75,7 @@ func (st *state) below(prefix, from string) iter.Seq2[string, *lock] {
 			return
 		}
 		for path, l := range st.locks.From(max(prefix+"/", from)) {
-			if !within(path, prefix) || !yield(path, l) {
+			if !lockpath.Contains(prefix, path) || !yield(path, l) {
 				return
 			}
 		}

@@ -6,6 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"lockstep/api/lockpath"
 )
 
 // eachChange draws a log, and calls check with the events of each entry and the states around it.
@@ -155,9 +157,9 @@ func TestProp_EveryChangeOfALockHasAnEvent(t *testing.T) {
 func mayRaiseLastToken(ev Event, l LockInfo) bool {
 	if ev.Kind == EventRulesSet { // see resetFloors
 		onlyValue := len(l.Holders) == 0 && len(l.LockDelays) == 0 && l.Waiters == 0
-		return onlyValue && (ev.Path == everything || ev.Path == namespaceOf(l.Path))
+		return onlyValue && (ev.Path == everything || ev.Path == lockpath.Namespace(l.Path))
 	}
-	return (ev.Kind == EventGranted || ev.Kind == EventConverted) && within(ev.Path, l.Path)
+	return (ev.Kind == EventGranted || ev.Kind == EventConverted) && lockpath.Contains(l.Path, ev.Path)
 }
 
 // lockRead is what clients can read about one lock, except the order of its queue. Requests at other paths and rules change that.

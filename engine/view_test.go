@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"lockstep/api/lockpath"
 )
 
 func TestViewAnswersAsTheEngineDid(t *testing.T) {
@@ -85,7 +87,7 @@ func TestProp_PagesMakeTheListing(t *testing.T) {
 		prefix := oneOf(t, []string{"", "/", "/a", "/a/b", "/b", "/a-b"}, "prefix")
 		var want []string
 		for l := range v.Locks("", "") {
-			if within(l.Path, prefix) {
+			if lockpath.Contains(prefix, l.Path) {
 				want = append(want, l.Path)
 			}
 		}

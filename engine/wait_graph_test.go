@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/mode"
 	"lockstep/engine/rights"
 )
@@ -255,7 +256,7 @@ func requireTrueTrees(t require.TestingT, view *FilteredView, g WaitGraph) {
 func blockedAtHiddenParent(view *FilteredView, x *Explained) bool {
 	w, _ := view.view.waiting.Get(x.Waiter.ID)
 	return slices.ContainsFunc(w.requested, func(want LockRequest) bool {
-		below := func(o InTheWay) bool { return o.Mode == 0 && rights.Covers(want.Path, o.Path) }
+		below := func(o InTheWay) bool { return o.Mode == 0 && lockpath.Contains(want.Path, o.Path) }
 		return !view.Reads(want.Path) && slices.ContainsFunc(x.By, below)
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/queue"
 )
 
@@ -82,7 +83,7 @@ func (w *waiter) standsAt(path string) (int, bool) {
 // info converts a waiter to its exported form, as the queue at one of its places shows it. ahead counts the requests before it there.
 // A place above the requested locks shows the first lock below it.
 func (w *waiter) info(path string, ahead int) Waiter {
-	i := slices.IndexFunc(w.requested, func(r LockRequest) bool { return within(r.Path, path) })
+	i := slices.IndexFunc(w.requested, func(r LockRequest) bool { return lockpath.Contains(path, r.Path) })
 	want := &w.requested[i]
 	info := Waiter{
 		ID: w.id, Path: want.Path, Session: w.session, Owner: w.owner, Mode: want.Mode, Sequence: w.sequence,

@@ -3,6 +3,8 @@ package engine
 import (
 	"slices"
 	"strings"
+
+	"lockstep/api/lockpath"
 )
 
 // Work is counted in plain requests: a request for one lock, with up to plainPlaces segments in its path, weighs 1. The
@@ -37,10 +39,10 @@ func Weight(c Command) int {
 	case *SetRoutes, *SetClusters, *GiveRange, *Spread:
 		return weightOfRules
 	case *SetValue:
-		return weightOf(depth(c.Path)) + len(c.Data)/bytesPerWeight
+		return weightOf(lockpath.Depth(c.Path)) + len(c.Data)/bytesPerWeight
 	case onLock:
 		path, _ := c.lock()
-		return weightOf(depth(path))
+		return weightOf(lockpath.Depth(path))
 	case *Cancel, *RevocationSeen:
 		return weightOfCancel
 	case *SetRules, *SetACL:
@@ -51,13 +53,13 @@ func Weight(c Command) int {
 }
 
 func (c *Acquire) weight() int {
-	places := depth(c.Path)
+	places := lockpath.Depth(c.Path)
 	bytes := len(c.Path)
 	long := len(c.Path) / pathPerWeight
 	previous := c.Path
 	for i := range c.And {
 		path := c.And[i].Path
-		places += depth(path) - sharedSegments(previous, path)
+		places += lockpath.Depth(path) - sharedSegments(previous, path)
 		bytes += len(path)
 		long += len(path) / pathPerWeight
 		previous = path

@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"lockstep/api/lockpath"
 )
 
 func TestWeight(t *testing.T) {
-	deep := "/a" + strings.Repeat("/d", MaxPathSegments-1)
+	deep := "/a" + strings.Repeat("/d", lockpath.MaxSegments-1)
 	and := func(paths ...string) (and []LockRequest) {
 		for _, path := range paths {
 			and = append(and, LockRequest{Path: path, Mode: Exclusive})
@@ -20,7 +22,7 @@ func TestWeight(t *testing.T) {
 		want    int
 	}{
 		"one lock":                   {&Acquire{Path: "/a/b/c"}, 1},
-		"a long one":                 {&Acquire{Path: "/" + strings.Repeat("l", MaxPathBytes-1)}, 5},
+		"a long one":                 {&Acquire{Path: "/" + strings.Repeat("l", lockpath.MaxBytes-1)}, 5},
 		"a deep one":                 {&Acquire{Path: deep}, 7},
 		"its neighbours":             {&Acquire{Path: deep, And: and(deep[:len(deep)-1]+"e", deep[:len(deep)-1]+"f")}, 7},
 		"others that are deep":       {&Acquire{Path: deep, And: and("/b"+deep[2:], "/c"+deep[2:])}, 23},

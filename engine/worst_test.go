@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 	"lockstep/engine/rights"
@@ -69,7 +70,7 @@ var worstStates = map[string]func(c *loaded, n int){
 	"paths are deep": func(c *loaded, n int) {
 		c.key = c.has(worstOld, 1, LockRequest{Path: c.hot, Mode: Exclusive})
 		deep := c.hot
-		for range MaxPathSegments - 2 {
+		for range lockpath.MaxSegments - 2 {
 			deep += "/d"
 		}
 		c.many(n/10, func(i int) Acquire {

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/nodestest"
@@ -145,10 +146,10 @@ func TestLargestChangeOfKeysGetsThrough(t *testing.T) {
 	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
 		var keys []*lockstepv1.KeyChange
 		for i := range engine.MaxLocksAtOnce {
-			keys = append(keys, putKey(fmt.Sprintf("/%0*d", engine.MaxPathBytes-1, i), string(make([]byte, engine.MaxValueBytes))))
+			keys = append(keys, putKey(fmt.Sprintf("/%0*d", lockpath.MaxBytes-1, i), string(make([]byte, engine.MaxValueBytes))))
 		}
 		for i := len(keys); i < engine.MaxKeysAtOnce; i++ {
-			keys = append(keys, &lockstepv1.KeyChange{Path: fmt.Sprintf("/%0*d", engine.MaxPathBytes-1, i)})
+			keys = append(keys, &lockstepv1.KeyChange{Path: fmt.Sprintf("/%0*d", lockpath.MaxBytes-1, i)})
 		}
 		h := admit(t, c, node, "p")
 		assert.Len(t, h.change(keysFrame(1, keys...)).GetData(), engine.MaxValueBytes)

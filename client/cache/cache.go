@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
+	"lockstep/api/lockpath"
 	"lockstep/client"
 )
 
@@ -71,7 +71,7 @@ func New(c *client.Client, prefix string, opts ...Option) *Cache {
 		o(k)
 	}
 	switch {
-	case !isPath(prefix):
+	case lockpath.ValidatePrefix(prefix) != nil:
 		k.end(invalid(prefix, "the prefix must be a path such as /services, or /"))
 	case k.bound <= 0:
 		k.end(invalid(prefix, "the bound must be positive, got %v: use cache.Guard for data that is always current", k.bound))
@@ -138,7 +138,7 @@ func (k *Cache) Close() error {
 func (k *Cache) get(ctx context.Context, wanted key) ([]client.LockInfo, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.life.Err() == nil && (!isPath(wanted.path) || !under(k.prefix, wanted.path)) {
+	if k.life.Err() == nil && (lockpath.ValidatePrefix(wanted.path) != nil || !lockpath.Contains(k.prefix, wanted.path)) {
 		return nil, invalid(wanted.path, "the cache has only the paths at and below %s", k.prefix)
 	}
 	before := k.begun
@@ -176,11 +176,6 @@ func (k *Cache) waitLocked(ctx context.Context, done <-chan struct{}, timeout <-
 	case <-ctx.Done():
 	}
 	return false
-}
-
-// isPath reports whether path has the form on which the cache relies. The service checks the rest.
-func isPath(path string) bool {
-	return path == "/" || strings.HasPrefix(path, "/") && !strings.HasSuffix(path, "/") && !strings.Contains(path, "//")
 }
 
 func invalid(path, format string, args ...any) *client.Error {

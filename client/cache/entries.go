@@ -2,10 +2,10 @@ package cache
 
 import (
 	"container/list"
-	"iter"
 	"slices"
 	"strings"
 
+	"lockstep/api/lockpath"
 	"lockstep/client"
 )
 
@@ -19,24 +19,8 @@ type key struct {
 }
 
 // covers reports whether k selects everything that other does.
-func (k key) covers(other key) bool { return k == other || k.subtree && under(k.path, other.path) }
-
-// under reports whether path is prefix or lies below it.
-func under(prefix, path string) bool {
-	rest, found := strings.CutPrefix(path, prefix)
-	return found && (prefix == "/" || rest == "" || rest[0] == '/')
-}
-
-// upwards yields path and its ancestors, ending with "/".
-func upwards(path string) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for ; len(path) > 1; path = path[:strings.LastIndexByte(path, '/')] {
-			if !yield(path) {
-				return
-			}
-		}
-		yield("/")
-	}
+func (k key) covers(other key) bool {
+	return k == other || k.subtree && lockpath.Contains(k.path, other.path)
 }
 
 // entry is the result of one linearizable read. It does not change once it is stored.
@@ -72,7 +56,7 @@ func (e *entry) narrow(to key) []client.LockInfo {
 	if !to.subtree {
 		return itself
 	}
-	return slices.Concat(itself, between(to.path+"/", to.path+"0")) // '0' follows '/'
+	return slices.Concat(itself, between(lockpath.DescendantRange(to.path)))
 }
 
 // entries is a set of entries with a limit in bytes.
@@ -86,7 +70,7 @@ type entries struct {
 // get answers from the entry of the key, or from a list that covers it.
 func (s *entries) get(wanted key) (locks []client.LockInfo, found bool) {
 	element := s.byKey[wanted]
-	for path := range upwards(wanted.path) {
+	for path := range lockpath.Prefixes(wanted.path) {
 		if element != nil {
 			break
 		}

@@ -1,6 +1,7 @@
 package cache
 
 import (
+	"lockstep/api/lockpath"
 	"lockstep/client"
 )
 
@@ -93,7 +94,7 @@ func (k *Cache) finish(l *load) {
 // supersedeLocked drops all that overlaps a key, and is older than an event or an answer about it.
 func (k *Cache) supersedeLocked(newer key, at positions) {
 	k.outdateLocked(newer, at)
-	for path := range upwards(newer.path) {
+	for path := range lockpath.Prefixes(newer.path) {
 		k.outdateLocked(key{path: path, subtree: true}, at)
 	}
 	if !newer.subtree {

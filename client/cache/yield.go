@@ -8,6 +8,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"lockstep/api/lockpath"
 	"lockstep/client"
 )
 
@@ -19,7 +20,7 @@ func awaitWriter(ctx context.Context, c *client.Client, lease *client.Lease) boo
 	defer watches.Wait()
 	defer yield()
 	own := lease.Grants()[0]
-	for path := range upwards(own.Path) {
+	for path := range lockpath.Prefixes(own.Path) {
 		if path == "/" {
 			break
 		}
@@ -46,7 +47,7 @@ func disturbs(e client.Event, own client.GrantInfo) bool {
 	case client.EventRevoking, client.EventGrantEnded:
 		return e.Token == own.Token
 	case client.EventValueCleared:
-		return under(own.Path, e.Path)
+		return lockpath.Contains(own.Path, e.Path)
 	default:
 		return false
 	}

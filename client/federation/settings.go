@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/api/lockpath"
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/engine/routes"
 )
 
 // compareAndCopy names no cluster, because only the operator knows which one has missed a change.
@@ -216,7 +216,7 @@ func (c *cluster) copyRules(ctx context.Context, have, wanted []client.Rules) er
 		if r.Seed != 0 {
 			rules = append(rules, admin.RuleSeed(r.Seed))
 		}
-		if r.Path == routes.Namespace(r.Path) {
+		if r.Path == lockpath.Namespace(r.Path) {
 			rules = append(rules, admin.RuleHierarchy(r.Hierarchy), admin.RuleDeadlocks(r.Deadlocks))
 		}
 		if err := c.admin.SetRules(ctx, r.Path, rules...); err != nil {

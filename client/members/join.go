@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
 	"strings"
 	"time"
 
+	"lockstep/api/lockpath"
 	"lockstep/client"
 )
 
@@ -106,7 +106,7 @@ func (m *Membership) Leave(ctx context.Context) error {
 // passGate makes a change while the group is not frozen. The gate and the member's lock have one session, so a process that has lost
 // the gate can no longer make the change.
 func (m *Membership) passGate(ctx context.Context, change func() error, opts ...client.LockOption) error {
-	gate := m.grant.Session().Lock(path.Dir(m.grant.Path())+"/"+gateName, client.WithMode(client.ModeShared))
+	gate := m.grant.Session().Lock(lockpath.Parent(m.grant.Path())+"/"+gateName, client.WithMode(client.ModeShared))
 	for tries := 0; ; tries++ {
 		err := gate.Do(ctx, func(context.Context, *client.Grant) error { return change() }, opts...)
 		if errors.Is(err, client.ReasonMoved) {

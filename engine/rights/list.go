@@ -5,14 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"lockstep/api/lockpath"
 )
 
-const (
-	// MaxEntries bounds the rules of a list, its quotas, its revoked certificates and its passwords.
-	MaxEntries = 1024
-	// root is the path of everything.
-	root = "/"
-)
+// MaxEntries bounds the rules of a list, its quotas, its revoked certificates and its passwords.
+const MaxEntries = 1024
 
 // List says who may do what. Rules only give rights and never take any away, so their order does not
 // matter, and two rules cannot contradict each other. Without rules, everybody may do everything.
@@ -59,20 +57,13 @@ func Matches(pattern, principal string) bool {
 	return pattern == principal
 }
 
-// Covers reports whether a path is prefix or lies below it.
-func Covers(prefix, path string) bool {
-	rest, ok := strings.CutPrefix(path, prefix)
-	return prefix == root || ok && (rest == "" || rest[0] == '/')
-}
-
-// Check returns what is wrong with a list, or "". checkPath does the same for the path of a lock, and
-// checkName for a principal.
-func (l *List) Check(checkPath, checkName func(string) string) string {
-	return cmp.Or(l.checkRules(checkPath, checkName), l.checkQuotas(checkPath, checkName), l.checkRevoked(checkName),
+// Check returns what is wrong with a list, or "". checkName does the same for a principal.
+func (l *List) Check(checkName func(string) string) string {
+	return cmp.Or(l.checkRules(checkName), l.checkQuotas(checkName), l.checkRevoked(checkName),
 		l.checkPasswords(checkName))
 }
 
-func (l *List) checkRules(checkPath, checkName func(string) string) string {
+func (l *List) checkRules(checkName func(string) string) string {
 	if len(l.Rules) > MaxEntries {
 		return fmt.Sprintf("there are %d rules, at most %d are allowed: use patterns for principals that have the same rights",
 			len(l.Rules), MaxEntries)
@@ -84,8 +75,8 @@ func (l *List) checkRules(checkPath, checkName func(string) string) string {
 		if !r.Verbs.Valid() {
 			return fmt.Sprintf("the rule for %q at %q names no valid right", r.Principal, r.Path)
 		}
-		if what := checkPath(r.Path); r.Path != root && what != "" {
-			return fmt.Sprintf("the rule for %q at %q: %s", r.Principal, r.Path, what)
+		if err := lockpath.ValidatePrefix(r.Path); err != nil {
+			return fmt.Sprintf("the rule for %q at %q: %v", r.Principal, r.Path, err)
 		}
 		if i == 0 {
 			continue
@@ -117,7 +108,7 @@ type Idle struct{ Rule, By Rule }
 func (l *List) Idle() (idle []Idle) {
 	for _, r := range l.Rules {
 		i := slices.IndexFunc(l.Rules, func(by Rule) bool {
-			return by != r && includes(by.Principal, r.Principal) && Covers(by.Path, r.Path) && r.Verbs.include()&^by.Verbs.include() == 0
+			return by != r && includes(by.Principal, r.Principal) && lockpath.Contains(by.Path, r.Path) && r.Verbs.include()&^by.Verbs.include() == 0
 		})
 		if i >= 0 {
 			idle = append(idle, Idle{Rule: r, By: l.Rules[i]})
@@ -147,5 +138,5 @@ func (l *List) Own(principal string) List {
 
 // Governed reports whether any principal is an operator.
 func (l *List) Governed() bool {
-	return slices.ContainsFunc(l.Rules, func(r Rule) bool { return r.Path == root && r.Verbs&Admin != 0 })
+	return slices.ContainsFunc(l.Rules, func(r Rule) bool { return r.Path == lockpath.Root && r.Verbs&Admin != 0 })
 }

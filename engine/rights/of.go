@@ -3,6 +3,8 @@ package rights
 import (
 	"slices"
 	"strings"
+
+	"lockstep/api/lockpath"
 )
 
 // Of holds the rights of one principal. It is immutable. The nil Of may do everything.
@@ -44,7 +46,7 @@ func (o *Of) By(v Verbs, path string) (Rule, bool) {
 		return Rule{}, true
 	}
 	for _, r := range o.rules {
-		if r.Verbs.include()&v != 0 && Covers(r.Path, path) {
+		if r.Verbs.include()&v != 0 && lockpath.Contains(r.Path, path) {
 			return r, true
 		}
 	}
@@ -55,7 +57,7 @@ func (o *Of) By(v Verbs, path string) (Rule, bool) {
 func (o *Of) Some() bool { return o == nil || len(o.rules) > 0 }
 
 // Operator reports whether the principal may change members, rights and quotas.
-func (o *Of) Operator() bool { return o.May(Admin, root) }
+func (o *Of) Operator() bool { return o.May(Admin, lockpath.Root) }
 
 // Rules returns the rules that give the principal its rights.
 func (o *Of) Rules() []Rule {
@@ -88,10 +90,11 @@ func (s Span) compare(t Span) int { return strings.Compare(s.From, t.From) }
 // spans returns the ranges of the paths at and below prefix. In byte order, other paths may stand
 // between a path and those below it: "/a-b" between "/a" and "/a/b".
 func spans(prefix string) []Span {
-	if prefix == root {
+	if prefix == lockpath.Root {
 		return []Span{{"/", "0"}}
 	}
-	return []Span{{prefix, prefix + "\x00"}, {prefix + "/", prefix + "0"}} // '0' follows '/'
+	from, to := lockpath.DescendantRange(prefix)
+	return []Span{{prefix, prefix + "\x00"}, {from, to}}
 }
 
 // union returns the ranges of all paths that the rules make readable, in order and without overlaps.

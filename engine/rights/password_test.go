@@ -41,9 +41,9 @@ func TestWrongPasswordsAreRefused(t *testing.T) {
 			ID: "0123456789ab", Hash: [32]byte{1}, Principal: "ci", Note: strings.Repeat("x", rights.MaxNoteBytes),
 			Networks: slices.Repeat([]string{"10.0.0.0/8"}, rights.MaxNetworks),
 		}}}
-		assert.Empty(t, list.Check(fine, fine))
+		assert.Empty(t, list.Check(fine))
 		spoil(&list.Passwords[0])
-		assert.Contains(t, list.Check(fine, fine), want)
+		assert.Contains(t, list.Check(fine), want)
 	}
 }
 

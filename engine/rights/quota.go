@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"lockstep/api/lockpath"
 )
 
 // Quota bounds what each principal that matches a pattern may use. A bound of 0 is unset: the quota with the next longest pattern decides.
@@ -44,7 +46,7 @@ func (l *List) QuotaIn(namespace string) (locks uint32) {
 		switch l.Quotas[i].Namespace {
 		case namespace:
 			return l.Quotas[i].Locks
-		case root:
+		case lockpath.Root:
 			locks = l.Quotas[i].Locks
 		}
 	}
@@ -123,12 +125,12 @@ const (
 // OfNode reports whether the revocation names a node.
 func (r Revoked) OfNode() bool { return strings.HasPrefix(r.Principal, nodes) }
 
-func (l *List) checkQuotas(checkPath, checkName func(string) string) string {
+func (l *List) checkQuotas(checkName func(string) string) string {
 	if len(l.Quotas) > MaxEntries {
 		return fmt.Sprintf("there are %d quotas, at most %d are allowed: use patterns", len(l.Quotas), MaxEntries)
 	}
 	for i, q := range l.Quotas {
-		if what := q.check(checkPath, checkName); what != "" {
+		if what := q.check(checkName); what != "" {
 			return what
 		}
 		if q.Empty() {
@@ -141,14 +143,14 @@ func (l *List) checkQuotas(checkPath, checkName func(string) string) string {
 	return ""
 }
 
-func (q Quota) check(checkPath, checkName func(string) string) string {
+func (q Quota) check(checkName func(string) string) string {
 	if q.Namespace == "" {
 		return checkPattern(q.Principal, checkName)
 	}
 	if q.Principal != "" || q != (Quota{Namespace: q.Namespace, Locks: q.Locks}) {
 		return fmt.Sprintf("the quota of %s bounds more than locks: give other quotas to principals", q.Namespace)
 	}
-	if what := checkPath(q.Namespace); q.Namespace != root && (what != "" || strings.Count(q.Namespace, "/") != 1) {
+	if lockpath.ValidatePrefix(q.Namespace) != nil || lockpath.Namespace(q.Namespace) != q.Namespace {
 		return fmt.Sprintf("the quota of %q does not name a namespace: write a first path segment such as /orders, or / for all namespaces",
 			q.Namespace)
 	}

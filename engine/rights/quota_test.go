@@ -77,7 +77,7 @@ func TestQuotasAndRevocationsThatCannotBeMeantAreRefused(t *testing.T) {
 		"twice or out of order":     {Revoked: []Revoked{{Principal: "a", Before: 1}, {Principal: "a", Before: 2}}},
 		"at most 1024 are allowe":   {Quotas: make([]Quota, MaxEntries+1)},
 	} {
-		if got := l.Check(fine, fine); want == "" {
+		if got := l.Check(fine); want == "" {
 			assert.Empty(t, got)
 		} else {
 			assert.Contains(t, got, want)

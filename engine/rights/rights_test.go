@@ -7,6 +7,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"lockstep/api/lockpath"
 )
 
 func TestRules(t *testing.T) {
@@ -53,12 +55,6 @@ func TestRules(t *testing.T) {
 }
 
 func TestListsThatSayNothingSensibleAreRefused(t *testing.T) {
-	path := func(p string) string {
-		if strings.HasPrefix(p, "/") {
-			return ""
-		}
-		return "no path"
-	}
 	name := func(string) string { return "" }
 	many := make([]Rule, MaxEntries+1)
 	for want, rules := range map[string][]Rule{
@@ -68,12 +64,12 @@ func TestListsThatSayNothingSensibleAreRefused(t *testing.T) {
 		"only at the end": {{"a*b", "/", Admin}},
 		"no valid right":  {{"a", "/", 0}},
 		"names no valid":  {{"a", "/", 64}},
-		"no path":         {{"a", "x", Read}},
+		"does not start":  {{"a", "x", Read}},
 		"write one":       {{"a", "/x", Read}, {"a", "/x", Acquire}},
 		"not in order":    {{"b", "/x", Read}, {"a", "/x", Acquire}},
 	} {
 		l := List{Rules: rules}
-		if got := l.Check(path, name); want == "" {
+		if got := l.Check(name); want == "" {
 			assert.Empty(t, got)
 		} else {
 			assert.Contains(t, got, want)
@@ -129,7 +125,7 @@ func TestProp_ReadableRangesEqualTheRules(t *testing.T) {
 						}
 						require.True(t, i == 0 || spans[i-1].To <= s.From, "in order, without overlaps")
 					}
-					require.Equal(t, of.May(Read, path) && Covers(prefix, path), within == 1, "%s below %s: %v", path, prefix, spans)
+					require.Equal(t, of.May(Read, path) && lockpath.Contains(prefix, path), within == 1, "%s below %s: %v", path, prefix, spans)
 				}
 			}
 		}

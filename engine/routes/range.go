@@ -5,15 +5,15 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"lockstep/api/lockpath"
 )
 
 const (
 	// Root is the prefix of the range that has all namespaces without a route of their own.
-	Root = "/"
+	Root = lockpath.Root
 	// Slots is the number of slots of a spread namespace.
 	Slots = 256
-
-	maxPrefixBytes = 512
 )
 
 // Range is a set of paths that moves as a whole: Root, a namespace, or consecutive slots of a spread namespace. Which paths
@@ -50,7 +50,7 @@ func (r Range) hasSlot(slot uint32) bool { return r.First <= slot && slot < r.en
 // Validate returns what is wrong with the range, or nil.
 func (r Range) Validate() error {
 	switch {
-	case !strings.HasPrefix(r.Prefix, "/") || Namespace(r.Prefix) != r.Prefix || !printable(r.Prefix, maxPrefixBytes):
+	case lockpath.ValidatePrefix(r.Prefix) != nil || lockpath.Namespace(r.Prefix) != r.Prefix:
 		return fmt.Errorf("%.64q is not a namespace: write / or the first segment of a path, such as /orders", r.Prefix)
 	case r.First >= Slots || r.Slots > Slots-r.First || r.Slots == 0 && r.First != 0:
 		return fmt.Errorf("slots are numbered from 0 to %d", Slots-1)
@@ -64,22 +64,12 @@ func printable(s string, maxBytes int) bool {
 	return s != "" && len(s) <= maxBytes && utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
-// Namespace returns the first segment of a path, with its slash.
-func Namespace(path string) string {
-	for i := 1; i < len(path); i++ {
-		if path[i] == '/' {
-			return path[:i]
-		}
-	}
-	return path
-}
-
 // Slot returns the slot that a path has if its namespace is spread. Only the second segment counts, or the text in its first
 // {braces} if that is not empty. The namespace itself has slot 0.
 //
 // The slot is that of the Redis Cluster specification (CRC-16/XMODEM modulo 16,384), divided by 64.
 func Slot(path string) uint32 {
-	key := strings.TrimPrefix(Namespace(path[len(Namespace(path)):]), "/")
+	key := strings.TrimPrefix(lockpath.Namespace(path[len(lockpath.Namespace(path)):]), "/")
 	_, rest, _ := strings.Cut(key, "{")
 	if tag, _, closed := strings.Cut(rest, "}"); closed && tag != "" {
 		key = tag

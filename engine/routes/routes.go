@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+
+	"lockstep/api/lockpath"
 )
 
 // Route names the owner of a range.
@@ -41,7 +43,7 @@ func (rs Routes) at(slot uint32) Route {
 
 // Find returns the route of a path. It returns the zero Route if there are no routes.
 func (rs Routes) Find(path string) Route {
-	own := rs.of(Namespace(path))
+	own := rs.of(lockpath.Namespace(path))
 	if len(own) > 1 {
 		return own.at(Slot(path))
 	}
@@ -56,7 +58,7 @@ func (rs Routes) Below(prefix string) Routes {
 	switch {
 	case prefix == Root || len(rs) == 0:
 		return rs
-	case prefix == Namespace(prefix):
+	case prefix == lockpath.Namespace(prefix):
 		return rs.of(prefix)
 	}
 	return Routes{rs.Find(prefix)}
@@ -84,7 +86,7 @@ func (rs Routes) Contains(r Range, path string) bool {
 	if r.Prefix == Root {
 		return rs.Find(path).Prefix == Root
 	}
-	return Namespace(path) == r.Prefix && (r.Slots == 0 || r.hasSlot(Slot(path)))
+	return lockpath.Namespace(path) == r.Prefix && (r.Slots == 0 || r.hasSlot(Slot(path)))
 }
 
 // OwnedBy returns those of the routes that lead to a cluster.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"lockstep/api/lockpath"
 )
 
 const (
@@ -96,7 +98,7 @@ func (c *Change) Concerns(prefix string) bool {
 		return !c.After.ServesAll(prefix)
 	}
 	differs := func(before, after Route) bool { return c.Before.Owns(before) != c.After.Owns(after) }
-	if prefix != Namespace(prefix) {
+	if prefix != lockpath.Namespace(prefix) {
 		return differs(c.Before.Routes.Find(prefix), c.After.Routes.Find(prefix))
 	}
 	prefixes := []string{prefix}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/serve"
@@ -153,7 +154,7 @@ func (c *call) stateHolder(path string) (holder stateLock, err error) {
 	}
 	// Other programs lock the path of the address itself.
 	if len(lock.GetHolders()) == 0 && err == nil {
-		path = path[:strings.LastIndexByte(path, '/')]
+		path = lockpath.Parent(path)
 		answer, _ = c.ask(c, frameOf(&lockstepv1.Explain{Path: path, Limit: 1})) // only for the description
 		lock = answer.GetExplanation().GetLock()
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/serve"
@@ -20,7 +21,7 @@ const (
 	// maxBatchKeys bounds the keys of commands that share a transaction. A single command may use more, and then pays for their memory.
 	maxBatchKeys = engine.MaxLocksAtOnce
 	// maxKeyBytes bounds the memory of a key's path and value.
-	maxKeyBytes = engine.MaxPathBytes + engine.MaxValueBytes
+	maxKeyBytes = lockpath.MaxBytes + engine.MaxValueBytes
 	// prefetchAfter is how many keys a script must have read before prefetch reads the others.
 	prefetchAfter = 4
 )

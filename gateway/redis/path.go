@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"lockstep/engine"
+	"lockstep/api/lockpath"
 )
 
 // namespace is the lock above all databases.
@@ -41,7 +41,7 @@ func Path(db int, key string) string {
 		}
 		if len(path) <= longKeyPrefix {
 			prefixLen = len(path)
-		} else if len(path) > engine.MaxPathBytes {
+		} else if len(path) > lockpath.MaxBytes {
 			sum := sha256.Sum256([]byte(key))
 			return string(path[:prefixLen]) + "%%" + hex.EncodeToString(sum[:])
 		}

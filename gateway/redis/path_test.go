@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/engine"
+	"lockstep/api/lockpath"
 )
 
 // segments must never change: nodes of two versions would give one key to two holders.
@@ -38,7 +38,7 @@ func FuzzPath(f *testing.F) {
 	f.Add(uint16(1000), "\u2028\u202e\u200b\ufeff\uffff\u00ad")
 	f.Fuzz(func(t *testing.T, db uint16, key string) {
 		path := Path(int(db), key)
-		require.NoError(t, engine.CheckPath(path))
+		require.NoError(t, lockpath.Validate(path))
 		segment := strings.TrimPrefix(path, fmt.Sprintf("/redis/%d/", db))
 		require.NotContains(t, segment, "/")
 		if _, hash, long := strings.Cut(segment, "%%"); long {

@@ -7,7 +7,6 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/engine"
 	"lockstep/engine/rights"
 )
 
@@ -71,12 +70,7 @@ func Refusal(before, after admin.ACL, author string, confirmed bool) string {
 	revokes := func(r admin.RevokedCertificate) bool {
 		return r.Principal == author && r.Serial == "" && !slices.Contains(before.Revoked, r)
 	}
-	wrong := next.Check(func(path string) string {
-		if err := engine.CheckPath(path); err != nil {
-			return err.Error()
-		}
-		return ""
-	}, func(string) string { return "" })
+	wrong := next.Check(func(string) string { return "" })
 	switch {
 	case wrong != "":
 		return wrong

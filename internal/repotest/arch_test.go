@@ -24,8 +24,8 @@ type rule struct {
 // rule follows that of its parent, except that each package in nodes has its own. "nodes/..." allows the folder and everything below it.
 var rules = []rule{
 	{"internal/probe", []string{}, "every package imports probe, so it imports none"},
-	{"engine", []string{"engine/...", "internal/probe"}, "the engine is a pure function of its log"},
-	{"engine/routes", []string{}, "clients and engines share the table of routes, so it imports neither"},
+	{"engine", []string{"engine/...", "api/lockpath", "internal/probe"}, "the engine is a pure function of its log"},
+	{"engine/routes", []string{"api/lockpath"}, "clients and engines share the table of routes, so it imports neither"},
 	{"api", []string{}, "every package may import the protocol, so it imports none"},
 	{
 		"transport",

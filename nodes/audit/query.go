@@ -3,8 +3,9 @@ package audit
 import (
 	"bytes"
 	"slices"
-	"strings"
 	"time"
+
+	"lockstep/api/lockpath"
 )
 
 const (
@@ -56,11 +57,8 @@ func (q *Query) Matches(r *Record) bool {
 		return false
 	case q.Exact:
 		return r.Path == q.Prefix
-	case q.Prefix == "/":
-		return true
 	}
-	rest, at := strings.CutPrefix(r.Path, q.Prefix)
-	return at && (rest == "" || rest[0] == '/')
+	return lockpath.Contains(q.Prefix, r.Path)
 }
 
 // Concerns reports whether an answer to the query may lack something if records of an account are missing. Of says which;

@@ -69,4 +69,6 @@ func (s *Scanner) Keys(yield func([]byte)) {
 	}
 }
 
+// parent is like lockpath.Parent, but avoids converting each scanned record to a string. It returns an
+// empty slice for a namespace.
 func parent(path []byte) []byte { return path[:max(0, bytes.LastIndexByte(path, '/'))] }

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine"
 )
 
 // maxActions bounds the actions of a query.
@@ -20,10 +20,8 @@ func FromRequest(m *lockstepv1.ListHistory) (Query, error) {
 		Since: fromUnix(m.GetSinceNs()), Timeout: time.Duration(m.GetWaitNs()) / 2, // the answer takes time, too
 	}
 	q.Limit = min(cmp.Or(q.Limit, DefaultPage), MaxPage)
-	if q.Prefix != "/" {
-		if err := engine.CheckPath(q.Prefix); err != nil {
-			return Query{}, fmt.Errorf("invalid lock path %q: %w", q.Prefix, err)
-		}
+	if err := lockpath.ValidatePrefix(q.Prefix); err != nil {
+		return Query{}, fmt.Errorf("invalid lock path %q: %w", q.Prefix, err)
 	}
 	if len(m.GetActions()) > maxActions {
 		return Query{}, fmt.Errorf("too many actions: %d", len(m.GetActions()))

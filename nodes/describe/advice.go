@@ -3,8 +3,8 @@ package describe
 import (
 	"fmt"
 	"slices"
-	"strings"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/phrase"
 	"lockstep/internal/quote"
@@ -40,8 +40,8 @@ func (d *describer) advice() (all []*lockstepv1.Advice) {
 		add("list the locks below it", "lockstep locks %s", quote.Arg(d.lock.GetPath()))
 	}
 	if chain && d.Explanation.GetRules().GetDeadlocks() == lockstepv1.DeadlockScheme_DEADLOCK_SCHEME_TIMEOUT {
-		namespace, _, _ := strings.Cut(d.lock.GetPath()[1:], "/")
-		add("detect deadlocks, and refuse one request of each", "lockstep policy %s --deadlocks detect", quote.Arg("/"+namespace))
+		namespace := lockpath.Namespace(d.lock.GetPath())
+		add("detect deadlocks, and refuse one request of each", "lockstep policy %s --deadlocks detect", quote.Arg(namespace))
 	}
 	return all
 }

@@ -2,8 +2,8 @@ package describe
 
 import (
 	"fmt"
-	"strings"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/phrase"
 )
@@ -84,9 +84,9 @@ func (d *describer) where(path string) string {
 	switch own := d.lock.GetPath(); {
 	case path == own:
 		return "it"
-	case strings.HasPrefix(path, own+"/"):
+	case lockpath.IsAncestor(own, path):
 		return path + ", which a lock on " + own + " would cover,"
-	case strings.HasPrefix(own, path+"/"):
+	case lockpath.IsAncestor(path, own):
 		return path + ", which covers it,"
 	default:
 		return path + ", which it also requests,"

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/engine/rights"
@@ -45,7 +46,7 @@ func contested(first engine.LockRequest, others []engine.LockRequest, holder *en
 		return first
 	}
 	for _, want := range others {
-		if rights.Covers(want.Path, holder.Path) || rights.Covers(holder.Path, want.Path) {
+		if lockpath.Overlaps(want.Path, holder.Path) {
 			return want
 		}
 	}

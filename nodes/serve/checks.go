@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"lockstep/engine"
+	"lockstep/api/lockpath"
 )
 
 // Each check returns why a field of a request is invalid, or "" if it is valid.
@@ -14,10 +14,10 @@ func errorText(err error) string {
 	if err == nil {
 		return ""
 	}
-	return strings.TrimPrefix(err.Error(), "engine: ")
+	return err.Error()
 }
 
-func checkPath(path string) string { return errorText(engine.CheckPath(path)) }
+func checkPath(path string) string { return errorText(lockpath.Validate(path)) }
 
 // checkPrefix accepts a path, with or without a slash at its end, "/", and "" for everything.
 func checkPrefix(p string) string {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/group/replica"
@@ -29,7 +30,7 @@ func fullLock(t *testing.T) (r *replica.Replica, path string, holders int) {
 	apply := func(commands ...engine.Command) {
 		r.Apply(r.Index()+1, 1, replica.AppendEntry(nil, 1, engine.Batch{Commands: commands}))
 	}
-	path, holders = "/"+strings.Repeat("p", engine.MaxPathBytes-1), int(engine.DefaultLimits().RequestsPerLock)
+	path, holders = "/"+strings.Repeat("p", lockpath.MaxBytes-1), int(engine.DefaultLimits().RequestsPerLock)
 	for session := range 2 {
 		apply(&engine.OpenSession{SecretHash: [32]byte{1, byte(session)}, TTL: time.Hour, Grace: time.Hour / 2, Principal: "p"})
 		var id engine.SessionID

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/selection"
@@ -42,7 +43,7 @@ func checkSearch(m searchFields, order protoreflect.Enum, continues bool) string
 		return fmt.Sprintf("a search can skip at most %d matches: narrow it, or use the default order with `after`", maxSkip)
 	}
 	return cmp.Or(
-		checkText("client to search for", m.GetClient(), engine.MaxPathBytes), checkText("host to search for", m.GetHost(), engine.MaxPathBytes),
+		checkText("client to search for", m.GetClient(), lockpath.MaxBytes), checkText("host to search for", m.GetHost(), lockpath.MaxBytes),
 	)
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/audit"
@@ -91,7 +92,7 @@ func checkBinding(f *lockstepv1.ClientFrame) string {
 func checkListLocks(f *lockstepv1.ClientFrame) string {
 	m := f.GetListLocks()
 	return cmp.Or(
-		checkCursor(m.GetAfter()), checkText("path to search for", m.GetSearch().GetPath(), engine.MaxPathBytes),
+		checkCursor(m.GetAfter()), checkText("path to search for", m.GetSearch().GetPath(), lockpath.MaxBytes),
 		checkSearch(m.GetSearch(), m.GetSearch().GetOrder(), m.GetAfter() != ""),
 	)
 }

@@ -2,11 +2,11 @@ package spans
 
 import (
 	"slices"
-	"strings"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine"
 	"lockstep/engine/rights"
 	"lockstep/internal/tracecontext"
@@ -67,7 +67,7 @@ func spanOf(s *engine.Source) trace.SpanContext {
 // asksFor reports whether the request of the first events has a lock at a path, above it or below it.
 func asksFor(events []engine.Event, path string) bool {
 	for i := 0; i < len(events) && events[i].Waiter == events[0].Waiter; i++ {
-		if own := events[i].Path; strings.HasPrefix(own+"/", path+"/") || strings.HasPrefix(path, own+"/") {
+		if lockpath.Overlaps(events[i].Path, path) {
 			return true
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/internal/tracecontext"
@@ -84,7 +85,7 @@ func (r *Request) describe(from Caller, path string) {
 	if from.Relay != "" {
 		r.span.SetAttributes(attribute.String("lockstep.relay", from.Relay))
 	}
-	if engine.CheckPath(path) == nil {
+	if lockpath.Validate(path) == nil {
 		r.span.SetAttributes(keyPath.String(path))
 	}
 }

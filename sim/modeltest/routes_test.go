@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine"
 	"lockstep/engine/routes"
 	"lockstep/linearizability/history"
@@ -64,7 +65,7 @@ func (w *world) news(table *routes.Table) routes.Cluster {
 
 func (w *world) someRange(table *routes.Table) routes.Range {
 	path := pick(w, w.paths...)
-	switch r := (routes.Range{Prefix: routes.Namespace(path)}); {
+	switch r := (routes.Range{Prefix: lockpath.Namespace(path)}); {
 	case w.chance(5):
 		return routes.Range{Prefix: routes.Root}
 	case table.Routes.IsSpread(r.Prefix) == w.chance(10):

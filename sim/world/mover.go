@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/api/lockpath"
 	"lockstep/chaos/fault"
 	"lockstep/chaos/observe"
 	"lockstep/chaos/random"
@@ -167,7 +168,7 @@ func (m *mover) end(fate history.ProcessFate, err error) {
 }
 
 func (m *mover) move(ctx context.Context, o *federation.Operator, to string) error {
-	r := routes.Range{Prefix: routes.Namespace(m.Path), Slots: uint32(m.Slots)}
+	r := routes.Range{Prefix: lockpath.Namespace(m.Path), Slots: uint32(m.Slots)}
 	if r.Slots > 0 {
 		r.First = min(uint32(model.Slot(m.Path))/r.Slots*r.Slots, routes.Slots-r.Slots)
 		if err := o.Spread(ctx, r.Prefix); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine"
 	"lockstep/nodes/group/propose"
 	"lockstep/nodes/group/raftwire"
@@ -104,7 +105,7 @@ func TestHeavyCommandsShareNoEntryWithMany(t *testing.T) {
 	inFlight := <-l.entries
 	for range 1000 {
 		require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "p"},
-			&engine.Acquire{Path: strings.Repeat("/deep", engine.MaxPathSegments)}, make(waiter, 1)))
+			&engine.Acquire{Path: strings.Repeat("/deep", lockpath.MaxSegments)}, make(waiter, 1)))
 	}
 	for seen := 0; seen < 1000; seen += len(inFlight.Commands) {
 		l.commit(inFlight, term)

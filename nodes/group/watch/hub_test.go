@@ -160,23 +160,6 @@ func TestWaitWakesWhenThereIsMore(t *testing.T) {
 	assert.Nil(t, h.Wait(0), "there is something to read")
 }
 
-func TestPrefixesAreCutAtSegments(t *testing.T) {
-	for name, c := range map[string]struct {
-		prefix, path string
-		want         bool
-	}{
-		"itself":                    {"/a/b", "/a/b", true},
-		"below":                     {"/a/b", "/a/b/c", true},
-		"same letters":              {"/a/b", "/a/bc", false},
-		"above":                     {"/a/b", "/a", false},
-		"everything":                {"/", "/a", true},
-		"everything, without paths": {"/", "", true},
-		"nothing without a path":    {"/a", "", false},
-	} {
-		t.Run(name, func(t *testing.T) { assert.Equal(t, c.want, watch.Under(c.prefix, c.path)) })
-	}
-}
-
 // For all limits and resume points: a reader that resumes at any position it received sees each
 // event once and in order, or learns that the history is gone.
 func TestProp_NoGapsAndNoDoubles(t *testing.T) {

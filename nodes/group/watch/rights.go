@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/engine/rights"
@@ -39,5 +40,5 @@ func (p *pump) forbids(prefix string) string {
 // visible reports whether a principal may learn of an event. Events of sessions and of the whole cluster
 // have no path, or "/". Except for leaderships, they are for those who may read everything.
 func visible(of *rights.Of, e *engine.Event) bool {
-	return of == nil || e.Kind == engine.EventLeadershipBegan || of.May(rights.Read, cmp.Or(e.Path, root))
+	return of == nil || e.Kind == engine.EventLeadershipBegan || of.May(rights.Read, cmp.Or(e.Path, lockpath.Root))
 }

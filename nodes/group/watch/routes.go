@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/engine/routes"
@@ -28,7 +29,7 @@ func (h *Hub) routesBefore(number uint64) *routes.Table {
 
 // served reports whether the cluster answers for the prefix. As with reads, each confirmed one does for "/" and a spread namespace.
 func (w *watch) served() bool {
-	if w.routes != nil && (w.prefix == root || w.routes.Routes.IsSpread(w.prefix)) {
+	if w.routes != nil && (w.prefix == lockpath.Root || w.routes.Routes.IsSpread(w.prefix)) {
 		return w.routes.Confirmed
 	}
 	return w.routes.Serves(w.prefix)
@@ -36,7 +37,7 @@ func (w *watch) served() bool {
 
 // isForeign reports whether an event is about a path of another cluster. A restored cluster ends its old grants there.
 func (w *watch) isForeign(e *engine.Event) bool {
-	return len(e.Path) > len(root) && !w.routes.Serves(e.Path)
+	return len(e.Path) > len(lockpath.Root) && !w.routes.Serves(e.Path)
 }
 
 // reroute applies an event that changes the table, and reports whether the watch goes on. The event counts even if it precedes the
@@ -85,12 +86,12 @@ func (p *pump) moved(w *watch) {
 
 // partialRoutes is wire.PartialRoutes for the start of a watch, of which there may be no view any more.
 func (p *pump) partialRoutes(w *watch) *lockstepv1.RouteTable {
-	if w.routes == nil || w.prefix != root && w.routes.ServesAll(w.prefix) {
+	if w.routes == nil || w.prefix != lockpath.Root && w.routes.ServesAll(w.prefix) {
 		return nil
 	}
 	table := *w.routes
 	table.Routes = slices.DeleteFunc(slices.Clone(table.Routes), func(r routes.Route) bool {
-		return r.Prefix != root && !p.covers(r.Prefix, false /* exact */)
+		return r.Prefix != lockpath.Root && !p.covers(r.Prefix, false /* exact */)
 	})
 	return wire.RouteTable(&table)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/engine/rights"
@@ -262,7 +263,7 @@ func (p *pump) advance() error {
 
 // skip is Hub.Skip for the prefixes of the stream's watches.
 func (p *pump) skip() (next uint64, through engine.Position, nothing bool) {
-	if len(p.under[root]) > 0 {
+	if len(p.under[lockpath.Root]) > 0 {
 		return 0, engine.Position{}, false
 	}
 	if p.marks == nil {
@@ -296,7 +297,9 @@ func (p *pump) distribute(number uint64, e *engine.Event) (given int) {
 	}
 	give(p.at[e.Path])
 	if len(p.under) > 0 {
-		ancestors(e.Path, func(prefix string) { give(p.under[prefix]) })
+		for prefix := range lockpath.Prefixes(e.Path) {
+			give(p.under[prefix])
+		}
 	}
 	return given
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/engine/rights"
@@ -181,7 +182,7 @@ func TestNodeWithoutDataListsNothing(t *testing.T) {
 func TestListingOfALockWithManyHolders(t *testing.T) {
 	hub := newHub(t, config())
 	s := newState(hub)
-	path := "/" + strings.Repeat("p", engine.MaxPathBytes-1)
+	path := "/" + strings.Repeat("p", lockpath.MaxBytes-1)
 	holders := int(engine.DefaultLimits().RequestsPerLock)
 	var batch []engine.Command
 	for held := 0; held < holders; {

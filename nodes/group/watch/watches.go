@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/internal/probe"
@@ -112,11 +112,11 @@ func (p *pump) check(request *lockstepv1.StartWatch) string {
 		return "a listing shows the state as it is now: ask for it, or for the events after a position"
 	case confirmInterval(request) < minConfirmInterval:
 		return fmt.Sprintf("confirmMs is %d: want 0, or at least %d", request.GetConfirmMs(), minConfirmInterval.Milliseconds())
-	case request.GetPrefix() == root && !request.GetExact():
+	case request.GetPrefix() == lockpath.Root && !request.GetExact():
 		return ""
 	}
-	if err := engine.CheckPath(request.GetPrefix()); err != nil {
-		return strings.TrimPrefix(err.Error(), "engine: ")
+	if err := lockpath.Validate(request.GetPrefix()); err != nil {
+		return err.Error()
 	}
 	return ""
 }
@@ -251,7 +251,7 @@ func (w *watch) concerns(e *engine.Event) bool {
 	if w.exact {
 		return e.Path == w.prefix
 	}
-	return Under(w.prefix, e.Path)
+	return lockpath.Contains(w.prefix, e.Path)
 }
 
 // give adds an event to the unsent events of w. message is the event's translation, or nil if it

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"lockstep/api/lockpath"
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/holding"
 )
@@ -113,7 +114,7 @@ func TestListPrefix(t *testing.T) {
 	for _, c := range []struct{ partial, want string }{
 		{"", "/"}, {"/", "/"}, {"/ord", "/"}, {"/orders/", "/orders"}, {"/orders/eu/4", "/orders/eu"},
 	} {
-		t.Run(c.partial, func(t *testing.T) { assert.Equal(t, c.want, listPrefix(c.partial)) })
+		t.Run(c.partial, func(t *testing.T) { assert.Equal(t, c.want, lockpath.Parent(c.partial)) })
 	}
 }
 

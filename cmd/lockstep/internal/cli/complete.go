@@ -1,13 +1,13 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"lockstep/api/lockpath"
 	"lockstep/client"
 	"lockstep/internal/locate"
 )
@@ -37,7 +37,7 @@ func CompletePaths(conn *Connector) cobra.CompletionFunc {
 		}
 		return Complete(conn, cmd, func(ctx context.Context, c *client.Client) (paths []cobra.Completion) {
 			// Stale reads are good enough for completion.
-			for l, err := range c.ListLocks(ctx, listPrefix(partial), client.ReadStale(-1), client.ReadPageSize(maxCompletions)).All() {
+			for l, err := range c.ListLocks(ctx, lockpath.Parent(partial), client.ReadStale(-1), client.ReadPageSize(maxCompletions)).All() {
 				if err != nil || len(paths) == maxCompletions {
 					break
 				}
@@ -49,9 +49,6 @@ func CompletePaths(conn *Connector) cobra.CompletionFunc {
 		})
 	}
 }
-
-// listPrefix returns the deepest path that contains every path beginning with begun.
-func listPrefix(partial string) string { return cmp.Or(ParentPath(partial), "/") }
 
 // Complete returns the completions of find, or none if the cluster does not answer within completionTimeout.
 func Complete(

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"path"
 	"strconv"
@@ -8,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/engine"
+	"lockstep/api/lockpath"
 )
 
 // maxQuoted is how many characters of an invalid argument an error message repeats.
@@ -16,16 +17,15 @@ const maxQuoted = 80
 
 // CheckPath returns a usage error, prefixed with command, unless name is a valid lock path. It needs no cluster.
 func CheckPath(command, name string) error {
-	err := engine.CheckPath(name)
-	if err == nil {
+	invalid, failed := errors.AsType[*lockpath.Error](lockpath.Validate(name))
+	if !failed {
 		return nil
 	}
-	why := strings.TrimPrefix(err.Error(), engine.ErrPath.Error()+": ")
 	hint := ""
-	if meant := path.Clean("/" + name); engine.CheckPath(meant) == nil {
+	if meant := path.Clean("/" + name); lockpath.Validate(meant) == nil {
 		hint = " (did you mean " + strconv.Quote(meant) + "?)"
 	}
-	return Usagef("%s: %s is not a lock path: %s%s", command, Quote(name), why, hint)
+	return Usagef("%s: %s is not a lock path: %s%s", command, Quote(name), invalid.Reason, hint)
 }
 
 // WarnOfRedisKeys warns about arguments that resemble the lock of a Redis key but name a different lock, which would
@@ -58,6 +58,3 @@ func Quote(text string) string {
 	}
 	return strconv.Quote(text)
 }
-
-// ParentPath returns the parent of a lock path, or "" for a top-level path.
-func ParentPath(path string) string { return path[:max(0, strings.LastIndexByte(path, '/'))] }

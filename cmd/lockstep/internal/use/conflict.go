@@ -3,9 +3,9 @@ package use
 import (
 	"context"
 	"errors"
-	"path"
 	"slices"
 
+	"lockstep/api/lockpath"
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
 )
@@ -107,7 +107,7 @@ func nearby(ctx context.Context, c *client.Client, paths []string) ([]string, er
 		if !x.Rules.Hierarchy {
 			continue
 		}
-		for above := path.Dir(p); above != "/"; above = path.Dir(above) {
+		for above := lockpath.Parent(p); above != "/"; above = lockpath.Parent(above) {
 			near = append(near, above)
 		}
 		for l, err := range c.ListLocks(ctx, p).All() {

@@ -3,11 +3,11 @@ package use
 import (
 	"context"
 	"errors"
-	"path"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"lockstep/api/lockpath"
 	"lockstep/client"
 	"lockstep/client/members"
 	"lockstep/cmd/lockstep/internal/cli"
@@ -108,5 +108,5 @@ func (j *job) leaveGroup(ctx context.Context) {
 }
 
 func (j *job) frozenHint() string {
-	return "the group may be frozen; see: lockstep explain " + quote.Arg(path.Dir(j.held[0].Path())+"/.gate")
+	return "the group may be frozen; see: lockstep explain " + quote.Arg(lockpath.Parent(j.held[0].Path())+"/.gate")
 }

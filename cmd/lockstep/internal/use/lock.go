@@ -14,12 +14,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"lockstep/api/lockpath"
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/guard"
 	"lockstep/cmd/lockstep/internal/holding"
 	"lockstep/cmd/lockstep/internal/socket"
-	"lockstep/engine"
 )
 
 const (
@@ -216,8 +216,8 @@ func (f lockFlags) check() error {
 	if _, _, err := parsePermits(f.permits); err != nil && f.permits != "" {
 		return err
 	}
-	if wrong := engine.CheckLink(f.jobLink(os.Getenv)); wrong != "" {
-		return cli.Usagef("lockstep lock: --link or %s: %s", linkVariable, wrong)
+	if err := lockpath.ValidateLink(f.jobLink(os.Getenv)); err != nil {
+		return cli.Usagef("lockstep lock: --link or %s: %v", linkVariable, err)
 	}
 	switch {
 	case f.permits != "" && (f.shared || f.mode != ""):

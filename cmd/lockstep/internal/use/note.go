@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 
+	"lockstep/api/lockpath"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/engine"
 )
@@ -52,7 +53,7 @@ func (f lockFlags) jobLink(getenv func(string) string) string {
 	}
 	url, _, _ := strings.Cut(ciJob(getenv), " by ")
 	url = strings.ReplaceAll(url, " ", "%20") // the names of Azure's projects may have spaces
-	if engine.CheckLink(url) != "" {
+	if lockpath.ValidateLink(url) != nil {
 		return ""
 	}
 	return url

@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 
+	"lockstep/api/lockpath"
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/socket"
@@ -108,7 +109,7 @@ func covering(ctx context.Context, c *client.Client, held []socket.HeldLock, wan
 			return &h, nil
 		case h.Path == wanted.Path && err == nil && (mode == client.ModeExclusive || mode.Covers(wanted.Mode)):
 			return &h, nil
-		case !strings.HasPrefix(wanted.Path, h.Path+"/") || err != nil:
+		case !lockpath.IsAncestor(h.Path, wanted.Path) || err != nil:
 		case mode == client.ModeExclusive || mode == client.ModeShared && client.ModeShared.Covers(wanted.Mode):
 			x, err := c.Explain(ctx, h.Path, 1)
 			if err != nil || x.Rules.Hierarchy {

@@ -3,6 +3,8 @@ package metrics
 import (
 	"slices"
 	"strings"
+
+	"lockstep/api/lockpath"
 )
 
 // ignored lists the paths at which long waits and expired leases are normal. Each includes the locks below it, and a * at its end
@@ -14,7 +16,6 @@ func (patterns ignored) has(path string) bool {
 		if prefix, open := strings.CutSuffix(pattern, "*"); open {
 			return strings.HasPrefix(path, prefix)
 		}
-		rest, found := strings.CutPrefix(path, strings.TrimSuffix(pattern, "/"))
-		return found && (rest == "" || rest[0] == '/')
+		return lockpath.Contains(pattern, path)
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine"
 	"lockstep/nodes"
 	"lockstep/nodes/group/replica"
@@ -112,7 +113,7 @@ func (m *Metrics) Led(_ *engine.Engine, a *replica.Applied, now engine.LogTime) 
 
 // AttemptRefused implements serve.Meter.
 func (m *Metrics) AttemptRefused(path string) {
-	m.led.attemptsRefused.WithLabelValues(m.led.labels.of(namespaceOf(path))).Inc()
+	m.led.attemptsRefused.WithLabelValues(m.led.labels.of(lockpath.Namespace(path))).Inc()
 }
 
 // decided counts a command and its result.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"lockstep/api/lockpath"
 	"lockstep/engine"
 	"lockstep/nodes/serve"
 )
@@ -27,13 +28,6 @@ type namespace struct {
 	acquired, held, queued   prometheus.Observer
 	grantsEnded, waitsFailed counts[engine.EndReason]
 	leasesExpired            prometheus.Counter
-}
-
-func namespaceOf(path string) string {
-	if i := strings.IndexByte(path[min(1, len(path)):], '/'); i >= 0 {
-		return path[:i+1]
-	}
-	return path
 }
 
 // namespaceLabels has the namespaces that have a label of their own. It is safe for concurrent use.
@@ -65,7 +59,7 @@ func (n *namespaceLabels) oldest(all []serve.Aged, ignore ignored) map[string]ti
 	n.mu.Unlock()
 	for _, a := range all {
 		if !ignore.has(a.Path) {
-			label := n.of(namespaceOf(a.Path))
+			label := n.of(lockpath.Namespace(a.Path))
 			ages[label] = max(ages[label], a.Age)
 		}
 	}
@@ -74,7 +68,7 @@ func (n *namespaceLabels) oldest(all []serve.Aged, ignore ignored) map[string]ti
 
 // namespace returns the metrics of the namespace that a path belongs to.
 func (l *leaderMetrics) namespace(path string) *namespace {
-	name := namespaceOf(path)
+	name := lockpath.Namespace(path)
 	if n := l.namespaces[name]; n != nil {
 		return n
 	}

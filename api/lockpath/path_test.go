@@ -1,4 +1,4 @@
-package engine
+package lockpath
 
 import (
 	"strings"
@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestCheckPath(t *testing.T) {
+func TestValidate(t *testing.T) {
 	for _, c := range []struct {
 		name, path, want string
 	}{
@@ -18,9 +18,9 @@ func TestCheckPath(t *testing.T) {
 		{"one segment", "/a", ""},
 		{"hidden segment", "/.hidden/..x/...", ""},
 		{"other scripts", "/заказы/注文", ""},
-		{"most bytes", "/" + strings.Repeat("x", MaxPathBytes-1), ""},
-		{"most segments", strings.Repeat("/s", MaxPathSegments), ""},
-		{"most segments, not plain", strings.Repeat("/ü", MaxPathSegments), ""},
+		{"most bytes", "/" + strings.Repeat("x", MaxBytes-1), ""},
+		{"most segments", strings.Repeat("/s", MaxSegments), ""},
+		{"most segments, not plain", strings.Repeat("/ü", MaxSegments), ""},
 		{"empty", "", "it is empty"},
 		{"no slash", "a/b", "does not start with '/'"},
 		{"only a slash", "/", "is not a lock"},
@@ -34,23 +34,23 @@ func TestCheckPath(t *testing.T) {
 		{"C1 control", "/a\u0085", "control character at byte 2"},
 		{"zero byte", "/a\x00", "control character at byte 2"},
 		{"broken UTF-8", "/a\xff", "not valid UTF-8"},
-		{"too many bytes", "/" + strings.Repeat("x", MaxPathBytes), "513 bytes long, and the limit is 512"},
-		{"too many segments", strings.Repeat("/s", MaxPathSegments+1), "33 segments, and the limit is 32"},
-		{"too many segments, not plain", strings.Repeat("/ü", MaxPathSegments+1), "33 segments, and the limit is 32"},
+		{"too many bytes", "/" + strings.Repeat("x", MaxBytes), "513 bytes long, and the limit is 512"},
+		{"too many segments", strings.Repeat("/s", MaxSegments+1), "33 segments, and the limit is 32"},
+		{"too many segments, not plain", strings.Repeat("/ü", MaxSegments+1), "33 segments, and the limit is 32"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			err := CheckPath(c.path)
+			err := Validate(c.path)
 			if c.want == "" {
 				require.NoError(t, err)
 				return
 			}
-			require.ErrorIs(t, err, ErrPath)
+			require.ErrorAs(t, err, new(*Error))
 			assert.ErrorContains(t, err, c.want)
 		})
 	}
 }
 
-// goodPath implements the rule in the comment of CheckPath, without the fast path.
+// goodPath implements the rule in the comment of Validate, without the fast path.
 func goodPath(path string) bool {
 	if len(path) < 2 || len(path) > 512 || path[0] != '/' || !utf8.ValidString(path) {
 		return false
@@ -69,30 +69,12 @@ func goodPath(path string) bool {
 	return len(segments) <= 32
 }
 
-func FuzzCheckPath(f *testing.F) {
+func FuzzValidate(f *testing.F) {
 	for _, seed := range []string{"/a/b", "/", "", "//", "/..", "/a/.b", "/\x7f", "/ü", "/a\xff", strings.Repeat("/a", 33)} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, path string) {
-		require.Equal(t, goodPath(path), CheckPath(path) == nil)
+		require.Equal(t, goodPath(path), Validate(path) == nil)
+		require.Equal(t, goodPath(path) || path == "/", ValidatePrefix(path) == nil)
 	})
-}
-
-func TestWithin(t *testing.T) {
-	for _, c := range []struct {
-		name, path, prefix string
-		want               bool
-	}{
-		{"everything", "/a/b", "", true},
-		{"everything, by slash", "/a/b", "/", true},
-		{"itself", "/a/b", "/a/b", true},
-		{"below", "/a/b", "/a", true},
-		{"below, with slash", "/a/b", "/a/", true},
-		{"a longer name", "/a/bc", "/a/b", false},
-		{"above", "/a", "/a/b", false},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			assert.Equal(t, c.want, within(c.path, c.prefix))
-		})
-	}
 }

@@ -1,0 +1,92 @@
+package lockpath
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+const (
+	// Root is the prefix of all paths. It is not a lock path itself.
+	Root = "/"
+	// MaxBytes is the maximum length of a path.
+	MaxBytes = 512
+	// MaxSegments is the maximum depth of a path.
+	MaxSegments = 32
+)
+
+// Error describes an invalid path.
+type Error struct {
+	// Reason is a clause such as "segment 2 is empty".
+	Reason string
+}
+
+func (e *Error) Error() string { return "the path is not valid: " + e.Reason }
+
+func invalid(format string, args ...any) error { return &Error{Reason: fmt.Sprintf(format, args...)} }
+
+// Validate returns an [*Error] unless path is a lock path. A lock path starts with a slash, has 1 to
+// MaxSegments segments, and is at most MaxBytes of UTF-8 without control characters. No segment is
+// empty, "." or "..".
+func Validate(path string) error {
+	switch {
+	case path == "":
+		return invalid("it is empty")
+	case path[0] != '/':
+		return invalid("it does not start with '/'")
+	case len(path) > MaxBytes:
+		return invalid("it is %d bytes long, and the limit is %d", len(path), MaxBytes)
+	case path == Root:
+		return invalid("'/' is not a lock")
+	}
+	if isPlain(path) {
+		return nil
+	}
+	if !utf8.ValidString(path) {
+		return invalid("it is not valid UTF-8")
+	}
+	if i := strings.IndexFunc(path, unicode.IsControl); i >= 0 {
+		return invalid("a control character at byte %d", i)
+	}
+	n := 0
+	for segment := range strings.SplitSeq(path[1:], "/") {
+		n++
+		switch segment {
+		case "":
+			return invalid("segment %d is empty", n)
+		case ".", "..":
+			return invalid("segment %d is %q", n, segment)
+		}
+	}
+	if n > MaxSegments {
+		return invalid("it has %d segments, and the limit is %d", n, MaxSegments)
+	}
+	return nil
+}
+
+// isPlain accepts most valid paths in one pass: printable ASCII in which no segment starts with a
+// dot.
+func isPlain(path string) bool {
+	segments := 0
+	previous := byte(0)
+	for i := range len(path) {
+		c := path[i]
+		if c < ' ' || c >= 0x7f || previous == '/' && (c == '/' || c == '.') {
+			return false
+		}
+		if c == '/' {
+			segments++
+		}
+		previous = c
+	}
+	return previous != '/' && segments <= MaxSegments
+}
+
+// ValidatePrefix is like [Validate], but also accepts Root.
+func ValidatePrefix(prefix string) error {
+	if prefix == Root {
+		return nil
+	}
+	return Validate(prefix)
+}
