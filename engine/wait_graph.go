@@ -70,7 +70,8 @@ type BlockedRequest struct {
 // WaitGraph returns a tree for each first blocker and each deadlock. Its cost follows the waiters, the grants of their owners, and
 // the holders of the locks that they want.
 func (s *FilteredView) WaitGraph(q WaitQuery) WaitGraph {
-	f := forest{survey: newSurvey(s, q.Pollers, q.Step), query: &q, byKey: map[branchKey]*branch{}, byHeld: map[*vertex]*branch{}}
+	builder := newWaitGraphBuilder(s, q.Pollers, q.Step)
+	f := forest{waitGraphBuilder: builder, query: &q, byKey: map[branchKey]*branch{}, byHeld: map[*vertex]*branch{}}
 	f.addOwners()
 	f.resolve()
 	roots := f.roots()
@@ -82,7 +83,7 @@ func (s *FilteredView) WaitGraph(q WaitQuery) WaitGraph {
 	records := maxTreeRecords
 	for i, root := range roots {
 		share := records / min(len(roots)-i, 10) // the worst trees get most
-		t := treeLister{survey: f.survey, root: root, records: share}
+		t := treeLister{waitGraphBuilder: builder, root: root, records: share}
 		graph.Roots = append(graph.Roots, t.lock(root, 1))
 		records -= share - t.records
 	}
@@ -91,7 +92,7 @@ func (s *FilteredView) WaitGraph(q WaitQuery) WaitGraph {
 
 // treeLister converts one tree to its exported form, as far as its records last.
 type treeLister struct {
-	*survey
+	*waitGraphBuilder
 	root    *branch
 	records int
 }
@@ -178,12 +179,12 @@ type Begun struct {
 // Blocked returns all waits, and the oldest grants that are in their way. Pollers count as waiters. Below a wanted lock, it compares
 // only the first 1,000 locks.
 func (v *View) Blocked(pollers []Poller) (waits, grants []Begun) {
-	s := newSurvey(v.Unfiltered(), pollers, func() {})
-	for _, r := range s.requests {
+	b := newWaitGraphBuilder(v.Unfiltered(), pollers, func() {})
+	for _, r := range b.requests {
 		waits = append(waits, Begun{r.waiter.path(), r.since})
 	}
-	for _, held := range s.vertices {
-		if held.kind == vertexHeld && s.oldest(held) != nil {
+	for _, held := range b.vertices {
+		if held.kind == vertexHeld && b.oldest(held) != nil {
 			grants = append(grants, Begun{held.grants.lock.path, held.since})
 		}
 	}

@@ -17,7 +17,7 @@ func TestMayStopOnlyIfTheOthersAreAQuorum(t *testing.T) {
 		c.Await("a healthy cluster to spare a node", allMay)
 
 		c.Crash(lost)
-		require.ErrorIs(t, c.Node(follower).MayStop(), nodes.ErrNoQuorum, "an earlier survey does not count")
+		require.ErrorIs(t, c.Node(follower).MayStop(), nodes.ErrNoQuorum, "an earlier status does not count")
 		require.ErrorIs(t, c.Node(leader).MayStop(), nodes.ErrNoQuorum)
 
 		c.Exchange(lost, memstore.New())

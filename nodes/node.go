@@ -219,7 +219,7 @@ func (n *Node) MayStop() error {
 		return err
 	}
 	voters, others := 0, 0
-	for _, m := range n.server.Survey().GetNodes() {
+	for _, m := range n.server.ClusterStatus().GetNodes() {
 		self, votes := m.GetMember().GetNode() == n.cfg.Node, m.GetMember().GetVoter()
 		if self && (!votes || m.GetStatus().GetClusterId() == "") { // an empty disk has no vote
 			return nil

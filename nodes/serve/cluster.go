@@ -14,33 +14,33 @@ import (
 )
 
 const (
-	// minSurveyTimeout is how long a survey waits for a node, unless the cluster is configured for long round trips.
-	minSurveyTimeout = 500 * time.Millisecond
-	// surveyPause is how long the result of a survey is reused.
-	surveyPause = 500 * time.Millisecond
+	// minStatusTimeout is how long collectStatus waits for a node, unless the cluster is configured for long round trips.
+	minStatusTimeout = 500 * time.Millisecond
+	// statusCacheTTL is how long a collected status is reused.
+	statusCacheTTL = 500 * time.Millisecond
 )
 
-// surveys shares the status of all nodes among the clients that ask for it, so that the work of the other nodes does not grow with
+// statusCache shares the status of all nodes among the clients that ask for it, so that the work of the other nodes does not grow with
 // the number of clients.
-type surveys struct {
+type statusCache struct {
 	mu sync.Mutex
-	// running is closed when the current survey ends. It is nil between surveys.
+	// running is closed when the current round ends. It is nil between rounds.
 	running chan struct{}
-	// latest is the result of the last survey, and ended its time.
+	// latest is the result of the last round, and ended its time.
 	latest *lockstepv1.Cluster
 	ended  time.Time
 }
 
-// surveyTimeout allows for two round trips: one for the request, and one for the other node's quorum check.
-func (s *Server) surveyTimeout() time.Duration { return max(minSurveyTimeout, s.heartbeatTimeout*2/3) }
+// statusTimeout allows for two round trips: one for the request, and one for the other node's quorum check.
+func (s *Server) statusTimeout() time.Duration { return max(minStatusTimeout, s.heartbeatTimeout*2/3) }
 
-// survey returns when surveys.latest is recent.
-func (s *Server) survey() {
-	v := &s.surveys
+// collectStatus returns when statusCache.latest is recent.
+func (s *Server) collectStatus() {
+	v := &s.statusCache
 	v.mu.Lock()
-	if v.running == nil && (v.latest == nil || s.clocks.Mono.Since(v.ended) >= surveyPause) {
+	if v.running == nil && (v.latest == nil || s.clocks.Mono.Since(v.ended) >= statusCacheTTL) {
 		v.running = make(chan struct{})
-		go s.runSurvey()
+		go s.refreshStatusCache()
 	}
 	running := v.running
 	v.mu.Unlock()
@@ -49,20 +49,20 @@ func (s *Server) survey() {
 	}
 }
 
-// Survey returns the status of all members, from a survey that began after the call. The caller must not change it.
-func (s *Server) Survey() *lockstepv1.Cluster {
-	s.survey() // this one may have begun earlier
-	s.clocks.Mono.Sleep(surveyPause)
-	s.survey()
-	s.surveys.mu.Lock()
-	defer s.surveys.mu.Unlock()
-	return s.surveys.latest
+// ClusterStatus returns the status of all members, collected after the call. The caller must not change it.
+func (s *Server) ClusterStatus() *lockstepv1.Cluster {
+	s.collectStatus() // this one may have begun earlier
+	s.clocks.Mono.Sleep(statusCacheTTL)
+	s.collectStatus()
+	s.statusCache.mu.Lock()
+	defer s.statusCache.mu.Unlock()
+	return s.statusCache.latest
 }
 
-func (s *Server) runSurvey() {
+func (s *Server) refreshStatusCache() {
 	c := s.askAll()
 	c.Leader = cmp.Or(diagnosis.Leader(c), silentLeader(c))
-	v := &s.surveys
+	v := &s.statusCache
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.latest, v.ended = c, s.clocks.Mono.Now()
@@ -70,10 +70,10 @@ func (s *Server) runSurvey() {
 	v.running = nil
 }
 
-// askAll asks all members for their status, for at most surveyTimeout.
+// askAll asks all members for their status, for at most statusTimeout.
 func (s *Server) askAll() *lockstepv1.Cluster {
 	late := make(chan struct{})
-	timer := s.clocks.Mono.AfterFunc(s.surveyTimeout(), func() { close(late) })
+	timer := s.clocks.Mono.AfterFunc(s.statusTimeout(), func() { close(late) })
 	defer timer.Stop()
 	members := s.nodes()
 	if !slices.ContainsFunc(members, func(m *lockstepv1.Member) bool { return m.GetNode() == s.id.Node }) {
@@ -112,13 +112,13 @@ func (s *Server) statusOf(node string, late <-chan struct{}) (st *lockstepv1.Sta
 	return nil, node + " does not answer " + s.id.Node
 }
 
-// ProbedStatus implements peerrpc.Answers. It waits for a quorum check for at most half the time of a survey.
+// ProbedStatus implements peerrpc.Answers. It waits for a quorum check for at most half of statusTimeout.
 func (s *Server) ProbedStatus() *lockstepv1.Status {
 	if s.raft == nil {
 		return nil
 	}
 	s.measure()
-	timer := s.clocks.Mono.NewTimer(s.surveyTimeout() / 2)
+	timer := s.clocks.Mono.NewTimer(s.statusTimeout() / 2)
 	defer timer.Stop()
 	select {
 	case <-s.startProof().done:
@@ -141,12 +141,12 @@ func silentLeader(c *lockstepv1.Cluster) string {
 	return ""
 }
 
-// getCluster replies with the latest survey. The findings follow from what the principal may see of it.
+// getCluster replies with the latest collected status. The findings follow from what the principal may see of it.
 func getCluster(q *request) {
 	s := q.server
-	s.surveys.mu.Lock()
-	c := proto.CloneOf(s.surveys.latest)
-	s.surveys.mu.Unlock()
+	s.statusCache.mu.Lock()
+	c := proto.CloneOf(s.statusCache.latest)
+	s.statusCache.mu.Unlock()
 	// Before its first proof, this node may lack the rules that protect the counts of the other nodes.
 	proved, _ := s.fresh.last()
 	readsAll := q.conn.rights(s).May(rights.Read, "/")

@@ -155,8 +155,8 @@ func (q *request) awaitFresh() (problem *lockstepv1.Problem) {
 	case q.row.consistency == quorumProbed:
 		s.probeQuorum()
 		return nil
-	case q.row.consistency == surveyed:
-		s.survey()
+	case q.row.consistency == statusCollected:
+		s.collectStatus()
 		return nil
 	case q.row.consistency == rightsKnown:
 		return s.checkACLKnown()

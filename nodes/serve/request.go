@@ -158,7 +158,7 @@ func (q *request) parseConsistency() (violation string) {
 
 // route reports whether this node answers the request. Otherwise it relays the request to the leader.
 func (q *request) route(payload []byte) (here bool) {
-	if c := q.row.consistency; c == quorumProbed || c == surveyed || c == rightsKnown || q.stale != nil || q.isPing() {
+	if c := q.row.consistency; c == quorumProbed || c == statusCollected || c == rightsKnown || q.stale != nil || q.isPing() {
 		return true
 	}
 	q.leadership = q.server.tracker.Current()

@@ -67,8 +67,8 @@ const (
 	asRequested
 	// quorumProbed is answered by any node, after it has found out whether a quorum answers.
 	quorumProbed
-	// surveyed is answered by any node, after it has asked all nodes for their status.
-	surveyed
+	// statusCollected is answered by any node, after it has asked all nodes for their status.
+	statusCollected
 	// rightsKnown is answered by any node that knows who has which rights.
 	rightsKnown
 )

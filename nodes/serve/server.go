@@ -161,9 +161,9 @@ type Server struct {
 	// failedValidations counts the grants that a client wanted to validate and that had ended.
 	failedValidations atomic.Uint64
 	// largeSlots limits how many large replies are prepared at once, and is fair among principals.
-	largeSlots *share.FairSemaphore
-	proofs     proofs
-	surveys    surveys
+	largeSlots  *share.FairSemaphore
+	proofs      proofs
+	statusCache statusCache
 	// searchGroups lets equal searches share one answer.
 	searchGroups searchGroups
 	// backupLock is held while the node writes a backup.

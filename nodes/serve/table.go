@@ -58,7 +58,7 @@ var table = map[protoreflect.Name]*row{
 
 	// The cluster.
 	"get_status":    {who: anybody, consistency: quorumProbed, cost: large, answer: status},
-	"get_cluster":   {who: anybody, consistency: surveyed, cost: large, answer: getCluster},
+	"get_cluster":   {who: anybody, consistency: statusCollected, cost: large, answer: getCluster},
 	"list_members":  {who: anybody, consistency: linearizable, cost: ordinary, answer: listMembers},
 	"change_member": {who: operatorsOnly, consistency: byLeader, cost: ordinary, answer: changeMember, check: checkChange},
 	"get_acl":       {who: anybody, consistency: asRequested, cost: large, answer: getACL},

@@ -8,11 +8,11 @@ import (
 	"lockstep/engine/queue"
 )
 
-// survey is the wait-for graph of all requests that a principal may see. It serves readers, and decides nothing. Type graph cannot
-// do this: it examines one request, and needs indexes that views lack.
+// waitGraphBuilder builds the wait-for graph of all requests that a principal may see. It only serves
+// reads. Type graph cannot do this: it examines one request, and needs indexes that views lack.
 //
 // Requests share the vertices for which they wait, so the size is linear in the requests and in the grants of waiting owners.
-type survey struct {
+type waitGraphBuilder struct {
 	view *FilteredView
 	// e has the view's state, and caches of its own.
 	e *Engine
@@ -34,7 +34,7 @@ type survey struct {
 	hidden *vertex
 }
 
-// maxUnsharedSteps bounds the work for requests that cannot share a vertex, which could otherwise be quadratic. Beyond it, a survey
+// maxUnsharedSteps bounds the work for requests that cannot share a vertex, which could otherwise be quadratic. Beyond it, the builder
 // lacks arcs: it still has each request, but may miss a deadlock.
 const maxUnsharedSteps = 1 << 18
 
@@ -100,75 +100,75 @@ type queuedKey struct {
 	last *waiter
 }
 
-// newSurvey returns a survey with the arcs of the requests. Grants do not lead to their owners yet; see addOwners.
-func newSurvey(view *FilteredView, pollers []Poller, step func()) *survey {
-	s := &survey{
+// newWaitGraphBuilder adds the arcs of the requests. Grants do not lead to their owners yet; see addOwners.
+func newWaitGraphBuilder(view *FilteredView, pollers []Poller, step func()) *waitGraphBuilder {
+	b := &waitGraphBuilder{
 		view: view, e: &Engine{state: view.view.state}, step: step, spare: maxUnsharedSteps,
 		byWaiter: map[*waiter]*vertex{}, queued: map[queuedKey]*vertex{}, byGrants: map[grantsKey]*vertex{},
 		heldAt: map[string][]*vertex{}, heldBelow: map[string][]*vertex{}, occupancies: map[*lock]*occupancy{},
 	}
-	s.hidden = s.add(&vertex{kind: vertexHeld, grants: new(grantsKey), since: never})
-	for _, w := range s.e.waiting.All() {
+	b.hidden = b.add(&vertex{kind: vertexHeld, grants: new(grantsKey), since: never})
+	for _, w := range b.e.waiting.All() {
 		step()
 		if slices.ContainsFunc(w.requested, func(r LockRequest) bool { return view.Reads(r.Path) }) {
-			s.byWaiter[w] = s.addRequest(w)
+			b.byWaiter[w] = b.addRequest(w)
 		}
 	}
 	for _, p := range pollers {
 		if view.Reads(p.Path) {
 			requested := []LockRequest{p.LockRequest}
-			s.addRequest(&waiter{key: queue.Last, requested: requested, places: s.e.places(nil, requested), sinceTime: p.Since})
+			b.addRequest(&waiter{key: queue.Last, requested: requested, places: b.e.places(nil, requested), sinceTime: p.Since})
 		}
 	}
-	for _, v := range s.requests {
-		s.follow(v)
+	for _, v := range b.requests {
+		b.follow(v)
 	}
-	s.requests = slices.DeleteFunc(s.requests, func(v *vertex) bool { return len(v.out) == 0 }) // pollers whose next attempt can succeed
-	return s
+	b.requests = slices.DeleteFunc(b.requests, func(v *vertex) bool { return len(v.out) == 0 }) // pollers whose next attempt can succeed
+	return b
 }
 
-func (s *survey) add(v *vertex) *vertex {
-	s.vertices = append(s.vertices, v)
+func (b *waitGraphBuilder) add(v *vertex) *vertex {
+	b.vertices = append(b.vertices, v)
 	return v
 }
 
-func (s *survey) addRequest(w *waiter) *vertex {
-	v := s.add(&vertex{kind: vertexRequest, waiter: w, since: w.sinceTime})
-	s.requests = append(s.requests, v)
+func (b *waitGraphBuilder) addRequest(w *waiter) *vertex {
+	v := b.add(&vertex{kind: vertexRequest, waiter: w, since: w.sinceTime})
+	b.requests = append(b.requests, v)
 	return v
 }
 
 // follow adds the arcs of a request. A waiter gets at least one.
-func (s *survey) follow(v *vertex) {
+func (b *waitGraphBuilder) follow(v *vertex) {
 	w := v.waiter
-	holder, lives := s.e.sessions.Get(w.session)
-	if !lives || s.e.insideOf(holder, w) == 0 {
+	holder, lives := b.e.sessions.Get(w.session)
+	if !lives || b.e.insideOf(holder, w) == 0 {
 		holder = nil
 	}
 	for _, p := range w.places {
-		s.step()
-		if l, found := s.e.findLock(p.path); found {
-			s.followAt(v, holder, l, p.mode)
+		b.step()
+		if l, found := b.e.findLock(p.path); found {
+			b.followAt(v, holder, l, p.mode)
 		}
 	}
 	if len(v.out) == 0 && w.id != 0 { // a later entry will grant the request, or end it
-		l, _ := s.e.findLock(s.view.first(w))
-		v.waitFor(arc{end: s.held(grantsKey{lock: l})})
+		l, _ := b.e.findLock(b.view.first(w))
+		v.waitFor(arc{end: b.held(grantsKey{lock: l})})
 	}
 }
 
 // followAt adds the arcs of a request that is queued at a lock in mode m. holder is its session, or nil if its owner holds nothing at
 // any of its places.
-func (s *survey) followAt(v *vertex, holder *session, l *lock, m Mode) {
+func (b *waitGraphBuilder) followAt(v *vertex, holder *session, l *lock, m Mode) {
 	w := v.waiter
 	held, own := l.granted.Set(), mode.Set(0)
 	ahead := queue.InTheWay(m) & l.modesAhead(w.key)
 	if holder != nil {
-		held, own = s.e.apart(l, holder, w.owner)
+		held, own = b.e.apart(l, holder, w.owner)
 		if hasAlready(own, m) {
 			return
 		}
-		ahead = s.e.notKeptOut(l.path, holder, w.owner, ahead)
+		ahead = b.e.notKeptOut(l.path, holder, w.owner, ahead)
 	}
 	held &= queue.InTheWay(m)
 	var mayStay uint32
@@ -179,8 +179,8 @@ func (s *survey) followAt(v *vertex, holder *session, l *lock, m Mode) {
 			held = held.Without(m)
 		}
 	}
-	if held|ahead != 0 && !s.view.Reads(l.path) {
-		v.waitFor(arc{end: s.hidden})
+	if held|ahead != 0 && !b.view.Reads(l.path) {
+		v.waitFor(arc{end: b.hidden})
 		return
 	}
 	for as := range held.All() {
@@ -191,28 +191,28 @@ func (s *survey) followAt(v *vertex, holder *session, l *lock, m Mode) {
 		if as == mode.Permit {
 			key.mayStay = mayStay
 		}
-		s.waitForGrants(v, key)
+		b.waitForGrants(v, key)
 	}
 	for as := range ahead.All() {
-		s.waitForQueue(v, l, as)
+		b.waitForQueue(v, l, as)
 	}
 }
 
 // waitForQueue makes a request wait for those ahead of it at a lock in mode m.
-func (s *survey) waitForQueue(v *vertex, l *lock, m Mode) {
+func (b *waitGraphBuilder) waitForQueue(v *vertex, l *lock, m Mode) {
 	for key := v.waiter.key; ; {
-		s.step()
+		b.step()
 		_, before, found := l.line.waiters.Before(m, key)
 		if !found {
 			return
 		}
-		if known := s.queued[queuedKey{l, before}]; known != nil {
+		if known := b.queued[queuedKey{l, before}]; known != nil {
 			v.waitFor(arc{end: known})
 			return
 		}
-		group := s.add(&vertex{kind: vertexQueued, since: never})
-		s.queued[queuedKey{l, before}] = group
-		group.waitFor(arc{end: s.byWaiter[before]}) // it is visible, because a right at a lock covers those below
+		group := b.add(&vertex{kind: vertexQueued, since: never})
+		b.queued[queuedKey{l, before}] = group
+		group.waitFor(arc{end: b.byWaiter[before]}) // it is visible, because a right at a lock covers those below
 		v.waitFor(arc{end: group})
 		v, key = group, before.key
 	}
@@ -220,13 +220,13 @@ func (s *survey) waitForQueue(v *vertex, l *lock, m Mode) {
 
 // resolve sets next in each vertex. It serves the vertices in an order that would be possible if every owner released its locks once
 // its requests were granted. The vertices that remain lead to a deadlock.
-func (s *survey) resolve() {
-	ready := slices.DeleteFunc(slices.Clone(s.vertices), func(v *vertex) bool { return v.pending > 0 })
+func (b *waitGraphBuilder) resolve() {
+	ready := slices.DeleteFunc(slices.Clone(b.vertices), func(v *vertex) bool { return v.pending > 0 })
 	for i := 0; i < len(ready); i++ {
-		s.step()
+		b.step()
 		v := ready[i]
 		v.served = true
-		if v.kind != vertexHeld || len(v.out) == s.count(v.grants) { // otherwise a holder waits for nothing
+		if v.kind != vertexHeld || len(v.out) == b.count(v.grants) { // otherwise a holder waits for nothing
 			v.choose()
 		}
 		for _, a := range v.in {
@@ -237,17 +237,17 @@ func (s *survey) resolve() {
 			}
 		}
 	}
-	for _, v := range s.vertices {
+	for _, v := range b.vertices {
 		if !v.served {
 			v.choose()
 		}
 	}
-	s.shortenQueues()
+	b.shortenQueues()
 }
 
 // shortenQueues lets each vertexQueued lead straight to a request. Otherwise many requests could walk along the same queue.
-func (s *survey) shortenQueues() {
-	for _, v := range s.vertices {
+func (b *waitGraphBuilder) shortenQueues() {
+	for _, v := range b.vertices {
 		request := v
 		for request.kind == vertexQueued {
 			request = request.next.end

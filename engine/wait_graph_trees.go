@@ -77,9 +77,9 @@ func (t *twig) compare(u *twig) int {
 	return cmp.Or(deadlocksFirst(&t.burden, &u.burden), cmp.Compare(u.waiters, t.waiters), cmp.Compare(t.id, u.id))
 }
 
-// forest arranges the requests of a resolved survey in trees.
+// forest arranges the requests of a resolved wait graph in trees.
 type forest struct {
-	*survey
+	*waitGraphBuilder
 	query    *WaitQuery
 	branches []*branch
 	byKey    map[branchKey]*branch

@@ -34,17 +34,17 @@ type occupancy [mode.Last + 1]struct {
 }
 
 // occupancyOf returns the occupancy of a lock. That of nil is empty.
-func (s *survey) occupancyOf(l *lock) *occupancy {
-	if known := s.occupancies[l]; known != nil {
+func (b *waitGraphBuilder) occupancyOf(l *lock) *occupancy {
+	if known := b.occupancies[l]; known != nil {
 		return known
 	}
 	c := new(occupancy)
-	s.occupancies[l] = c
+	b.occupancies[l] = c
 	if l == nil {
 		return c
 	}
 	for g := range l.holders.all() {
-		s.step()
+		b.step()
 		in := &c[g.mode]
 		in.grants++
 		if len(in.oldest) <= maxTreeHolders {
@@ -64,9 +64,9 @@ func (s *survey) occupancyOf(l *lock) *occupancy {
 }
 
 // count returns how many grants and lock delays of the lock itself a key selects.
-func (s *survey) count(k *grantsKey) int {
-	in := &s.occupancyOf(k.lock)[k.mode]
-	if own, lives := s.e.sessions.Get(k.except.Session); lives {
+func (b *waitGraphBuilder) count(k *grantsKey) int {
+	in := &b.occupancyOf(k.lock)[k.mode]
+	if own, lives := b.e.sessions.Get(k.except.Session); lives {
 		if g, held := k.lock.ofOwner(own, k.except.Owner); held && g.mode == k.mode {
 			return in.grants + in.delays - 1
 		}
@@ -75,34 +75,34 @@ func (s *survey) count(k *grantsKey) int {
 }
 
 // waitForGrants makes a request wait for what a key selects, at the lock and below it.
-func (s *survey) waitForGrants(v *vertex, k grantsKey) {
-	if s.count(&k) > 0 {
-		v.waitFor(arc{end: s.held(k)})
+func (b *waitGraphBuilder) waitForGrants(v *vertex, k grantsKey) {
+	if b.count(&k) > 0 {
+		v.waitFor(arc{end: b.held(k)})
 	}
-	if in := &s.occupancyOf(k.lock)[k.mode]; int(k.lock.granted.Of(k.mode)) > in.grants+in.delays {
-		if below := s.below(k); len(below.out) > 0 {
+	if in := &b.occupancyOf(k.lock)[k.mode]; int(k.lock.granted.Of(k.mode)) > in.grants+in.delays {
+		if below := b.below(k); len(below.out) > 0 {
 			v.waitFor(arc{end: below})
 		}
 	}
 }
 
 // held returns the vertexHeld of a key.
-func (s *survey) held(k grantsKey) *vertex {
-	if known := s.byGrants[k]; known != nil {
+func (b *waitGraphBuilder) held(k grantsKey) *vertex {
+	if known := b.byGrants[k]; known != nil {
 		return known
 	}
-	v := s.add(&vertex{kind: vertexHeld, grants: new(k), since: s.e.time, pending: -int64(k.mayStay)})
-	if g := s.oldest(v); g != nil {
+	v := b.add(&vertex{kind: vertexHeld, grants: new(k), since: b.e.time, pending: -int64(k.mayStay)})
+	if g := b.oldest(v); g != nil {
 		v.since = g.sinceTime
 	}
-	s.byGrants[k] = v
-	s.heldAt[k.lock.path] = append(s.heldAt[k.lock.path], v)
+	b.byGrants[k] = v
+	b.heldAt[k.lock.path] = append(b.heldAt[k.lock.path], v)
 	return v
 }
 
 // oldest returns the oldest grant of a vertexHeld, or nil.
-func (s *survey) oldest(v *vertex) *grant {
-	for _, g := range s.occupancyOf(v.grants.lock)[v.grants.mode].oldest {
+func (b *waitGraphBuilder) oldest(v *vertex) *grant {
+	for _, g := range b.occupancyOf(v.grants.lock)[v.grants.mode].oldest {
 		if !v.grants.excepts(g) {
 			return g
 		}
@@ -112,47 +112,47 @@ func (s *survey) oldest(v *vertex) *grant {
 
 // below returns the vertexBelow of a key. There may be a million locks below, so it waits only for the oldest among the first ones.
 // addOwners adds those that can be part of a deadlock.
-func (s *survey) below(k grantsKey) *vertex {
+func (b *waitGraphBuilder) below(k grantsKey) *vertex {
 	k.below = true
-	if known := s.byGrants[k]; known != nil {
+	if known := b.byGrants[k]; known != nil {
 		return known
 	}
-	v := s.add(&vertex{kind: vertexBelow, grants: new(k), since: never})
-	s.byGrants[k] = v
-	s.heldBelow[k.lock.path] = append(s.heldBelow[k.lock.path], v)
+	v := b.add(&vertex{kind: vertexBelow, grants: new(k), since: never})
+	b.byGrants[k] = v
+	b.heldBelow[k.lock.path] = append(b.heldBelow[k.lock.path], v)
 	oldest, examined := grantsKey{except: k.except}, 0
-	for path, l := range s.e.locks.From(k.lock.path + "/") {
-		if !lockpath.Contains(k.lock.path, path) || oldest.lock != nil && examined >= maxLocksExamined || !s.afford(&k) {
+	for path, l := range b.e.locks.From(k.lock.path + "/") {
+		if !lockpath.Contains(k.lock.path, path) || oldest.lock != nil && examined >= maxLocksExamined || !b.afford(&k) {
 			break
 		}
 		examined++
-		if m, since := s.firstAnnounced(l, &k); since < v.since {
+		if m, since := b.firstAnnounced(l, &k); since < v.since {
 			oldest.lock, oldest.mode, v.since = l, m, since
 		}
 	}
 	if oldest.lock != nil {
-		v.waitFor(arc{end: s.held(oldest)})
+		v.waitFor(arc{end: b.held(oldest)})
 	}
 	return v
 }
 
 // firstAnnounced returns the mode and the start of a lock's first grant or lock delay that counts for a key above. Without one, the
 // start is never.
-func (s *survey) firstAnnounced(l *lock, k *grantsKey) (Mode, LogTime) {
+func (b *waitGraphBuilder) firstAnnounced(l *lock, k *grantsKey) (Mode, LogTime) {
 	for g := range l.holders.all() {
 		if mode.Intent(g.mode) == k.mode && !k.excepts(g) {
 			return g.mode, g.sinceTime
 		}
-		if !s.afford(k) {
+		if !b.afford(k) {
 			break
 		}
 	}
 	if l.line != nil {
 		for _, d := range l.line.lockDelays.All() {
 			if mode.Intent(d.Mode) == k.mode {
-				return d.Mode, s.e.time
+				return d.Mode, b.e.time
 			}
-			if !s.afford(k) {
+			if !b.afford(k) {
 				break
 			}
 		}
@@ -161,32 +161,32 @@ func (s *survey) firstAnnounced(l *lock, k *grantsKey) (Mode, LogTime) {
 }
 
 // afford reports whether a step for a key is allowed; see maxUnsharedSteps.
-func (s *survey) afford(k *grantsKey) bool {
-	s.step()
+func (b *waitGraphBuilder) afford(k *grantsKey) bool {
+	b.step()
 	if k.except == (Outer{}) {
 		return true
 	}
-	s.spare--
-	return s.spare >= 0
+	b.spare--
+	return b.spare >= 0
 }
 
 // affordable returns those vertices of one path that may be examined for one more grant; see maxUnsharedSteps.
-func (s *survey) affordable(all []*vertex) []*vertex {
-	n := min(len(all), mode.Last+max(s.spare, 0))
-	s.spare -= max(n-mode.Last, 0)
+func (b *waitGraphBuilder) affordable(all []*vertex) []*vertex {
+	n := min(len(all), mode.Last+max(b.spare, 0))
+	b.spare -= max(n-mode.Last, 0)
 	return all[:n]
 }
 
 // addOwners makes grants wait for the requests of their owners. A grant that is being revoked will end, and waits for nothing.
-func (s *survey) addOwners() {
-	owners, vertices := s.waitingOwners()
-	if len(s.heldBelow) > 0 {
-		for k, token := range s.owned(owners) {
-			s.announce(k, token)
+func (b *waitGraphBuilder) addOwners() {
+	owners, vertices := b.waitingOwners()
+	if len(b.heldBelow) > 0 {
+		for k, token := range b.owned(owners) {
+			b.announce(k, token)
 		}
 	}
-	for k, token := range s.owned(owners) {
-		for _, v := range s.affordable(s.heldAt[k.path]) {
+	for k, token := range b.owned(owners) {
+		for _, v := range b.affordable(b.heldAt[k.path]) {
 			if g, _ := v.grants.lock.holders.get(token); g.mode == v.grants.mode && !v.grants.excepts(g) && inTheWay(g) {
 				v.waitFor(arc{vertices[Outer{g.session, g.owner}], g})
 			}
@@ -195,33 +195,33 @@ func (s *survey) addOwners() {
 }
 
 // announce makes the vertices above a grant wait for it.
-func (s *survey) announce(k ownKey, token Token) {
+func (b *waitGraphBuilder) announce(k ownKey, token Token) {
 	for path := range lockpath.Ancestors(k.path) {
-		for _, v := range s.affordable(s.heldBelow[path]) {
-			l, _ := s.e.findLock(k.path)
+		for _, v := range b.affordable(b.heldBelow[path]) {
+			l, _ := b.e.findLock(k.path)
 			if g, _ := l.holders.get(token); k.intent == v.grants.mode && !v.grants.excepts(g) {
-				v.waitFor(arc{end: s.held(grantsKey{lock: l, mode: g.mode, except: v.grants.except})})
+				v.waitFor(arc{end: b.held(grantsKey{lock: l, mode: g.mode, except: v.grants.except})})
 			}
 		}
 	}
 }
 
 // waitingOwners returns the owners that hold something and wait, and the vertexOwner of each.
-func (s *survey) waitingOwners() (owners []Outer, vertices map[Outer]*vertex) {
+func (b *waitGraphBuilder) waitingOwners() (owners []Outer, vertices map[Outer]*vertex) {
 	vertices = map[Outer]*vertex{}
-	for _, v := range s.requests {
-		s.step()
+	for _, v := range b.requests {
+		b.step()
 		w := v.waiter
-		inner, lives := s.e.sessions.Get(w.session)
-		if !lives || !inner.carries(w.owner) || !s.e.fit(inner, w) {
+		inner, lives := b.e.sessions.Get(w.session)
+		if !lives || !inner.carries(w.owner) || !b.e.fit(inner, w) {
 			continue
 		}
 		for _, o := range append(slices.Clip(inner.outers()), Outer{w.session, w.owner}) {
-			if outer, lives := s.e.sessions.Get(o.Session); !lives || outer.state == SessionExpired {
+			if outer, lives := b.e.sessions.Get(o.Session); !lives || outer.state == SessionExpired {
 				continue
 			}
 			if vertices[o] == nil {
-				vertices[o] = s.add(&vertex{kind: vertexOwner, since: v.since})
+				vertices[o] = b.add(&vertex{kind: vertexOwner, since: v.since})
 				owners = append(owners, o)
 			}
 			vertices[o].waitFor(arc{end: v})
@@ -231,12 +231,12 @@ func (s *survey) waitingOwners() (owners []Outer, vertices map[Outer]*vertex) {
 }
 
 // owned yields the grants of owners.
-func (s *survey) owned(owners []Outer) iter.Seq2[ownKey, Token] {
+func (b *waitGraphBuilder) owned(owners []Outer) iter.Seq2[ownKey, Token] {
 	return func(yield func(ownKey, Token) bool) {
 		for _, o := range owners {
-			record, _ := s.e.sessions.Get(o.Session)
+			record, _ := b.e.sessions.Get(o.Session)
 			for k, token := range record.own.owned.From(ownKey{owner: o.Owner}) {
-				s.step()
+				b.step()
 				if k.owner != o.Owner {
 					break
 				}
