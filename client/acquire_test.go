@@ -68,7 +68,7 @@ func TestUsersOfOneHandleExcludeEachOther(t *testing.T) {
 					inside++
 					assert.Equal(t, 1, inside)
 					owners[g.Owner()] = true
-					<-c.mono().After(time.Second)
+					<-c.home.mono().After(time.Second)
 					inside--
 					return nil
 				}))

@@ -19,8 +19,8 @@ const (
 )
 
 // Backup implements admin.Client.Backup.
-func (b adminBackend) Backup(ctx context.Context, w io.Writer) error {
-	c := b.client
+func (b internalAPI) Backup(ctx context.Context, w io.Writer) error {
+	c := b.cluster
 	to := &countingWriter{to: w}
 	begin, cancel := c.withTimeout(ctx, c.cfg.RequestTimeout)
 	defer cancel()
@@ -54,9 +54,9 @@ func (b adminBackend) Backup(ctx context.Context, w io.Writer) error {
 }
 
 // Report implements admin.Client.Report.
-func (b adminBackend) Report(ctx context.Context, endpoint string, w io.Writer) error {
+func (b internalAPI) Report(ctx context.Context, endpoint string, w io.Writer) error {
 	to := &countingWriter{to: w}
-	switch err := b.client.backup(ctx, endpoint, &lockstepv1.BackupRequest{Report: true}, to); {
+	switch err := b.cluster.backup(ctx, endpoint, &lockstepv1.BackupRequest{Report: true}, to); {
 	case err == nil, to.err != nil:
 		return to.err
 	default:
@@ -81,7 +81,7 @@ func (w *countingWriter) Write(p []byte) (int, error) {
 }
 
 // backup copies the backup or the bug report of one node to w.
-func (c *Client) backup(ctx context.Context, address string, request *lockstepv1.BackupRequest, w io.Writer) error {
+func (c *Cluster) backup(ctx context.Context, address string, request *lockstepv1.BackupRequest, w io.Writer) error {
 	n, err := c.links[0].openWithRetry(ctx, address, false /* ignoreEpoch */)
 	if err != nil {
 		return err

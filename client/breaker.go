@@ -36,7 +36,7 @@ func (b *breaker) refuse(ctx context.Context, op, path string, wait time.Duratio
 }
 
 // refuseInOutage is refuse for an acquire whose link is not known yet.
-func (c *Client) refuseInOutage(ctx context.Context, path string, wait time.Duration) error {
+func (c *Cluster) refuseInOutage(ctx context.Context, path string, wait time.Duration) error {
 	for _, l := range c.links {
 		if err := l.breaker.refuse(ctx, "acquire", path, wait); err != nil {
 			return err

@@ -5,38 +5,29 @@ import (
 	"errors"
 	"time"
 
-	"github.com/jonboulle/clockwork"
-
 	"lockstep/client/validity"
 )
 
-// cacheBackend gives package cache the client's clocks, and watches with proofs.
-type cacheBackend struct{ client *Client }
+// ReadClocks reads the clocks on which validity is measured.
+func (b internalAPI) ReadClocks() validity.Reading { return b.cluster.now() }
 
-// CacheBackend is for package cache only, and may change in any version.
-func (c *Client) CacheBackend() cacheBackend { return cacheBackend{c} }
-
-func (b cacheBackend) Now() validity.Reading { return b.client.now() }
-
-func (b cacheBackend) Clock() clockwork.Clock { return b.client.mono() }
-
-func (b cacheBackend) RequestTimeout() time.Duration { return b.client.cfg.RequestTimeout }
+func (b internalAPI) RequestTimeout() time.Duration { return b.cluster.cfg.RequestTimeout }
 
 // Refuse returns the error of the circuit breaker for a read with this context, or nil.
-func (b cacheBackend) Refuse(ctx context.Context, op, path string) error {
-	one, err := b.client.owner(path)
+func (b internalAPI) Refuse(ctx context.Context, op, path string) error {
+	one, err := b.target.owner(path)
 	if err != nil {
 		return withOp(op, path, err)
 	}
 	return one.blame(one.links[0].breaker.refuse(ctx, op, path, noLimit))
 }
 
-// ClientOf returns the client that is bound to the cluster of an acquired lease.
-func (cacheBackend) ClientOf(l *Lease) *Client { return l.client }
+// ClusterOf returns the cluster of an acquired lease.
+func (internalAPI) ClusterOf(l *Lease) *Cluster { return l.cluster.Load() }
 
-// Watch starts a watch, which the caller must stop.
-func (b cacheBackend) Watch(prefix string) cacheWatch {
-	return cacheWatch{b.client, prefix, b.client.startWatch(prefix, watchOptions{wrong: checkString("the prefix", prefix)}, nil)}
+// Watch starts a watch with proofs on c. The caller must stop it.
+func (internalAPI) Watch(c *Client, prefix string) cacheWatch {
+	return cacheWatch{c, prefix, c.startWatch(prefix, watchOptionsOf(prefix, nil), nil)}
 }
 
 type cacheWatch struct {
@@ -52,8 +43,8 @@ func (c cacheWatch) Next(ctx context.Context) (Event, *watchProof, error) {
 	if !ok {
 		return Event{}, nil, context.Cause(ctx)
 	}
-	if errors.Is(item.err, ReasonMoved) && c.client.routing() {
-		c.client.pause(ctx, 0) // the node of the watch may be behind the leader for a while
+	if errors.Is(item.err, ReasonMoved) {
+		c.client.home.pause(ctx, 0) // the node of the watch may be behind the leader for a while
 		if _, err := c.client.locate(ctx, c.prefix, readOptions{}); err != nil {
 			return Event{}, nil, err
 		}

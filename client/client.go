@@ -4,79 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
-	"time"
 
-	"github.com/jonboulle/clockwork"
-
-	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/client/validity"
-	"lockstep/transport"
+	"lockstep/client/internal/backend"
 )
 
-// Client keeps the connections to a cluster. If that belongs to a federation, the client sends each request to the cluster that
-// owns its path. It is safe for concurrent use.
-type Client struct{ *clusterClient }
+// Client is a connection to the lock service. In a federation, where the paths are sharded across
+// clusters, it sends each request to the [Cluster] that owns its path. It is safe for concurrent use.
+type Client struct {
+	backendHandle
 
-// clusterClient is the state of a client for one cluster. Two Clients share it: the one that its creator has, and one.
-type clusterClient struct {
-	// one is bound to the cluster: it follows no routes, and its Close does nothing.
-	one *Client
-	// router is shared by the clients of all clusters. It is nil with Config.OneCluster.
+	home   *Cluster
 	router *router
-	health clusterHealth
-	// refreshing has an element while the router reads this cluster's table.
-	refreshing chan struct{}
-	federated  atomic.Bool
-	// federation, if not empty, is the one to which nodes must belong. A cluster that has lost its table would grant every path.
-	federation string
-
-	// reporting is set while a long wait is reported.
-	reporting atomic.Bool
-
-	cfg  Config
-	deps Deps
-	rng  *rng
-	log  *slog.Logger
-	// links begins with the Config.Connections links for sessions.
-	links []*link
-	// reader carries watches and stale reads: the first link, or with Config.NearestReads a further one.
-	reader *link
-
-	ctx  context.Context
-	stop context.CancelCauseFunc
-	// running counts the client's goroutines that Close waits for.
-	running sync.WaitGroup
-	// closing ensures that Deps.Closed is called once.
-	closing sync.Once
-	// defaultSession is the session of Acquire and Do.
-	defaultSession defaultSession
-	// lastOwner is the last owner that was given to a lock handle. Its number is never used again, not even in another cluster.
-	lastOwner *atomic.Uint64
-	// lastCall numbers the calls for the observer.
-	lastCall atomic.Uint64
-
-	mu sync.Mutex
-	// endpoints comes from the Config, or from the last call of Deps.Endpoints.
-	endpoints []string
-	// listed has the addresses of the cluster according to its federation.
-	listed  []string
-	cluster string
-	// clusterID is the cluster ID that the first node with one has sent.
-	clusterID string
-	epoch     uint64
-	// serves reports whether the cluster has served in this epoch. Until then, the epoch may come from a node that was
-	// restored by mistake.
-	serves  bool
-	leader  *lockstepv1.Member
-	members []*lockstepv1.Member
-	// led is the last list of members from a node that knew a leader. A removed node names outdated ones.
-	led     []*lockstepv1.Member
-	nextKey int
 }
 
 // New is Open for a caller that brings its own network, clocks and randomness, such as a test or the simulator. It
@@ -88,8 +27,11 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 	if err := errors.Join(cfg.Validate(), deps.validate()); err != nil {
 		return nil, err
 	}
-	c := newClient(cfg, deps)
-	c.start()
+	home := newCluster(cfg, deps)
+	c := &Client{home: home, router: &router{home: home, learned: make(chan struct{})}}
+	c.backendHandle = backend.NewHandle(internalAPI{target: c, cluster: home})
+	c.router.attach(home)
+	home.start()
 	if cfg.InBackground {
 		return c, nil
 	}
@@ -97,72 +39,34 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 		c.Close()
 		return nil, err
 	}
-	if r := c.router; r != nil && r.lacksTable() {
-		r.refresh(ctx, c.one, r.lacksTable)
+	if r := c.router; r.lacksTable() {
+		r.refresh(ctx, home, r.lacksTable)
 	}
 	return c, nil
 }
 
-// newClient returns a client that does nothing before start.
-func newClient(cfg Config, deps Deps) *Client {
-	c := &Client{&clusterClient{
-		cfg: cfg, deps: deps, rng: &rng{rng: deps.Rand}, log: deps.Logger, cluster: cfg.Cluster, endpoints: cfg.Endpoints,
-		refreshing: make(chan struct{}, 1), lastOwner: new(atomic.Uint64),
-	}}
-	c.one = &Client{c.clusterClient}
-	if !cfg.OneCluster {
-		c.router = &router{home: c.one, learned: make(chan struct{})}
-	}
-	c.defaultSession.sem = make(chan struct{}, 1)
-	c.lastOwner.Store(uint64(firstAutomaticOwner) - 1)
-	if c.log == nil {
-		c.log = slog.New(slog.DiscardHandler)
-	}
-	c.ctx, c.stop = context.WithCancelCause(context.Background())
-	for i := range cfg.Connections {
-		c.links = append(c.links, newLink(c.one, i))
-	}
-	c.reader = c.links[0]
-	if cfg.NearestReads {
-		c.reader = newLink(c.one, len(c.links))
-		c.reader.nearest = true
-		c.links = append(c.links, c.reader)
-	}
-	return c
-}
-
-func (c *Client) start() {
-	for _, l := range c.links {
-		l.start()
-	}
-}
-
 // awaitFirst returns when the first connection is established, or another cluster of the federation has answered.
 func (c *Client) awaitFirst(ctx context.Context) error {
-	if c.cfg.RequestTimeout > 0 {
+	if c.home.cfg.RequestTimeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = c.withTimeout(ctx, c.cfg.RequestTimeout)
+		ctx, cancel = c.home.withTimeout(ctx, c.home.cfg.RequestTimeout)
 		defer cancel()
-	}
-	var learned <-chan struct{}
-	if c.router != nil {
-		learned = c.router.learned
 	}
 	var last error
 	for {
 		select {
-		case <-learned:
+		case <-c.router.learned:
 			return nil
-		case <-c.links[0].ready:
+		case <-c.home.links[0].ready:
 			return nil
-		case round := <-c.links[0].failures:
+		case round := <-c.home.links[0].failures:
 			if round.fatal {
 				return withOp(opOpen, "", round.err)
 			}
 			last = round.err
 		case <-ctx.Done():
 			if last == nil {
-				last = fmt.Errorf("no answer from %s: %w", strings.Join(c.known(), ", "), context.Cause(ctx))
+				last = fmt.Errorf("no answer from %s: %w", strings.Join(c.home.known(), ", "), context.Cause(ctx))
 			}
 			return withOp(opOpen, "", unavailable(last))
 		}
@@ -173,207 +77,14 @@ func (c *Client) awaitFirst(ctx context.Context) error {
 // and Do, which frees its locks. Other sessions expire after their TTL unless they were ended
 // before. Close always returns nil.
 func (c *Client) Close() error {
-	switch {
-	case c.routing():
-		c.router.close()
-		c.releaseDeps()
-	case c != c.one:
-		c.close()
-	}
+	c.router.close()
+	c.home.releaseDeps()
 	return nil
 }
 
-// close closes the client of one cluster.
-func (c *Client) close() {
-	c.disconnect()
-	c.releaseDeps()
-}
-
-func (c *Client) disconnect() {
-	c.defaultSession.end(c)
-	c.stop(&Error{Err: ErrUnavailable, Reason: ReasonClosed})
-	for _, l := range c.links {
-		for _, s := range l.close() {
-			s.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
-		}
-	}
-	c.running.Wait()
-}
-
-func (c *Client) releaseDeps() {
-	if c.deps.Closed != nil {
-		c.closing.Do(c.deps.Closed)
-	}
-}
-
-// Cluster returns the name of the cluster.
-func (c *Client) Cluster() string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.cluster
-}
-
-// Epoch returns the cluster's epoch, as last reported by a node.
-func (c *Client) Epoch() uint64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.epoch
-}
-
-// Members returns the members of the cluster, as last reported by a node.
-func (c *Client) Members() []Member {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	members := make([]Member, len(c.members))
-	for i, m := range c.members {
-		members[i] = member(m)
-	}
-	return members
-}
+// Home returns the cluster that the client was opened for. Without a federation, it is the only one.
+func (c *Client) Home() *Cluster { return c.home }
 
 // NewOwner returns an owner that nothing else uses, for WithOwner. Give it to Acquire or Do to repeat a
 // request that was refused with ReasonDeadlock: the owner keeps its age, and eventually succeeds.
-func (c *Client) NewOwner() OwnerID { return OwnerID(c.lastOwner.Add(1)) }
-
-// reserveOwner ensures that NewOwner does not return this owner, which another process has used.
-func (c *Client) reserveOwner(used OwnerID) {
-	for {
-		last := c.lastOwner.Load()
-		if uint64(used) <= last || c.lastOwner.CompareAndSwap(last, uint64(used)) {
-			return
-		}
-	}
-}
-
-// now reads the three clocks.
-func (c *Client) now() validity.Reading {
-	k := c.deps.Clocks
-	return validity.Reading{Mono: k.Mono.Now(), Boot: k.Boot(), Wall: k.Wall()}
-}
-
-func (c *Client) mono() clockwork.Clock { return c.deps.Clocks.Mono }
-
-func (c *Client) withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	return clockwork.WithTimeout(ctx, c.mono(), d)
-}
-
-// pause waits after attempt n, before the next one. It returns false if ctx ended.
-func (c *Client) pause(ctx context.Context, n int) bool {
-	timer := c.mono().NewTimer(c.backoffFor(n))
-	defer timer.Stop()
-	select {
-	case <-timer.Chan():
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-func (c *Client) backoffFor(n int) time.Duration {
-	return pause(n, c.cfg.BackoffMin, c.cfg.BackoffMax, c.rng.draw)
-}
-
-// noteLeader stores the address of the leader that a node has named.
-func (c *Client) noteLeader(leader *lockstepv1.Member) {
-	if leader.GetAddress() == "" {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.leader = leader
-}
-
-// candidates returns the addresses to try: the leader's first, then the other members and endpoints
-// in random order. With Config.PreferEndpoints, the endpoints come before all others. It leaves out the
-// address to avoid unless there is no other.
-func (c *Client) candidates(avoid string) []string {
-	c.mu.Lock()
-	endpoints := c.endpoints
-	addresses := slices.Clone(endpoints)
-	for _, m := range slices.Concat(c.members, c.led) {
-		addresses = append(addresses, m.GetAddress())
-	}
-	leader := c.leader.GetAddress()
-	c.mu.Unlock()
-	slices.Sort(addresses)
-	addresses = slices.DeleteFunc(slices.Compact(addresses), func(a string) bool { return a == "" || a == leader })
-	c.rng.shuffle(len(addresses), func(i, j int) { addresses[i], addresses[j] = addresses[j], addresses[i] })
-	if leader != "" {
-		addresses = slices.Insert(addresses, 0, leader)
-	}
-	if c.cfg.OnlyEndpoints {
-		addresses = slices.DeleteFunc(addresses, func(a string) bool { return !slices.Contains(endpoints, a) })
-	}
-	if c.cfg.PreferEndpoints {
-		slices.SortStableFunc(addresses, func(a, b string) int { return preference(endpoints, a) - preference(endpoints, b) })
-	}
-	addresses = c.withListed(addresses)
-	if others := slices.DeleteFunc(slices.Clone(addresses), func(a string) bool { return a == avoid }); len(others) > 0 {
-		return others
-	}
-	return addresses
-}
-
-// mayDial reports whether the client may use an address that a node has named.
-func (c *Client) mayDial(address string) bool {
-	return address != "" && (!c.cfg.OnlyEndpoints || slices.Contains(c.known(), address))
-}
-
-// prefetchLocked lets the network look up all names that the client may need after a failure.
-func (c *Client) prefetchLocked() {
-	network, can := c.deps.Network.(transport.Prefetcher)
-	if !can {
-		return
-	}
-	addresses := slices.Clone(c.endpoints)
-	for _, m := range c.members {
-		addresses = append(addresses, m.GetAddress())
-	}
-	network.Prefetch(addresses)
-}
-
-// known returns the endpoints that the client uses now.
-func (c *Client) known() []string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.endpoints
-}
-
-// reloadEndpoints asks for the endpoints once more, because no node has answered at any known address.
-func (c *Client) reloadEndpoints() {
-	if c.deps.Endpoints == nil {
-		return
-	}
-	now, before := c.deps.Endpoints(), c.known()
-	if len(now) == 0 || slices.Equal(now, before) {
-		return
-	}
-	c.log.Warn("the configured endpoints have changed", "endpoints", now, "before", before)
-	c.mu.Lock()
-	c.endpoints = now
-	c.mu.Unlock()
-}
-
-// preference returns 0 for an endpoint, and 1 for any other address.
-func preference(endpoints []string, address string) int {
-	if slices.Contains(endpoints, address) {
-		return 0
-	}
-	return 1
-}
-
-// leastLoadedLink returns the link with the fewest sessions.
-func (c *Client) leastLoadedLink() *link {
-	best, fewest := c.links[0], -1
-	c.mu.Lock()
-	c.nextKey++
-	start := c.nextKey
-	c.mu.Unlock()
-	for i := range c.cfg.Connections {
-		l := c.links[(start+i)%c.cfg.Connections]
-		if n := l.load(); fewest < 0 || n < fewest {
-			best, fewest = l, n
-		}
-	}
-	return best
-}
+func (c *Client) NewOwner() OwnerID { return c.home.newOwner() }

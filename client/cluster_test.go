@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -52,7 +53,14 @@ func (c *cluster) connect(t *testing.T, change ...func(*client.Config)) (*client
 	return cl, host
 }
 
-func session(t *testing.T, c *client.Client, opts ...client.SessionOption) *client.Session {
+// clientOrCluster has the methods of both types that the test helpers use.
+type clientOrCluster interface {
+	NewSession(context.Context, ...client.SessionOption) (*client.Session, error)
+	ListLocks(context.Context, string, ...client.ReadOption) *client.List[client.LockInfo]
+	Watch(context.Context, string, ...client.WatchOption) iter.Seq2[client.Event, error]
+}
+
+func session(t *testing.T, c clientOrCluster, opts ...client.SessionOption) *client.Session {
 	t.Helper()
 	s, err := c.NewSession(t.Context(), opts...)
 	require.NoError(t, err)
@@ -133,7 +141,7 @@ func TestClusterSurvivesItsLeader(t *testing.T) {
 		}
 		wg.Wait()
 		assert.Equal(t, workers*rounds, counted)
-		for s, err := range cl.ListSessions(t.Context()).All() {
+		for s, err := range cl.Home().ListSessions(t.Context()).All() {
 			require.NoError(t, err)
 			assert.Equal(t, client.StateAlive, s.State, "session %d", s.Session)
 			assert.Zero(t, s.Grants)

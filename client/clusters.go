@@ -10,21 +10,18 @@ import (
 )
 
 // Federated reports whether a node has said that the cluster belongs to a federation, in which each path has one of several clusters.
-func (c *Client) Federated() bool { return c.federated.Load() }
+func (c *Client) Federated() bool { return c.home.federated.Load() }
 
-// For returns a client for the cluster that serves a path now. Open explicit sessions on it, because a session belongs to one cluster.
+// For returns the cluster that serves a path now. Open explicit sessions on it, because a session belongs to one cluster.
 // Their requests fail with [ReasonMoved] once the path has moved: call For again then. In a federation, each call takes one request.
 //
-// The returned client is bound to its cluster: it follows no routes, its listings have only the paths of that cluster, and its own For
-// and Clusters return itself. It shares the connections of c, and its Close does nothing.
-//
 // For returns [ErrUnavailable] if the owner does not answer in time, or if there is none ([ReasonMoving]).
-func (c *Client) For(ctx context.Context, path string) (*Client, error) {
-	if !c.routing() || !c.router.active() {
-		return c.one, nil
+func (c *Client) For(ctx context.Context, path string) (*Cluster, error) {
+	if !c.router.active() {
+		return c.home, nil
 	}
-	var owner *Client
-	err := c.route(ctx, routed{op: "find the cluster of", path: path}, func(ctx context.Context, one *Client, _ time.Duration) error {
+	var owner *Cluster
+	err := route(ctx, c, routed{op: "find the cluster of", path: path}, func(ctx context.Context, one *Cluster, _ time.Duration) error {
 		owner = one
 		return one.checkServes(ctx, path)
 	})
@@ -34,8 +31,8 @@ func (c *Client) For(ctx context.Context, path string) (*Client, error) {
 	return owner, nil
 }
 
-// checkServes asks the client's own cluster for its table, and returns the refusal that a read of the path would get.
-func (c *Client) checkServes(ctx context.Context, path string) error {
+// checkServes asks the cluster for its table, and returns the refusal that a read of the path would get.
+func (c *Cluster) checkServes(ctx context.Context, path string) error {
 	table, err := c.readTable(ctx)
 	switch {
 	case err != nil || table.Serves(path):
@@ -50,14 +47,14 @@ func (c *Client) checkServes(ctx context.Context, path string) error {
 
 const detailUnconfirmed = "the cluster is new, wiped or restored: run `lockstep routes sync`"
 
-// Clusters returns a client for each cluster of the federation, ordered by [Client.Cluster], for what each has of its own: sessions,
-// nodes and the audit log. Without a federation there is one. They are bound like the result of For, and connect in the background.
+// Clusters returns all clusters of the federation, ordered by name, for what each has of its own: sessions,
+// nodes and the audit log. Without a federation there is one. They connect in the background.
 //
 // The list comes from the first cluster that answers. Clusters returns [ErrUnavailable] if none does.
-func (c *Client) Clusters(ctx context.Context) ([]*Client, error) {
+func (c *Client) Clusters(ctx context.Context) ([]*Cluster, error) {
 	r := c.router
-	if !c.routing() || !r.active() {
-		return []*Client{c.one}, nil
+	if !r.active() {
+		return []*Cluster{c.home}, nil
 	}
 	known, err := r.clients(r.clusters().Names())
 	if err != nil {
@@ -81,13 +78,13 @@ func (c *Client) Clusters(ctx context.Context) ([]*Client, error) {
 	return all, withOp("list clusters", "", err)
 }
 
-// race calls try for all clients at once, and returns the index of one that has succeeded. It cancels the others then. If
+// race calls try for all clusters at once, and returns the index of one that has succeeded. It cancels the others then. If
 // all fail, it returns -1 and their errors. The error of a silent cluster that has left the federation is errRerouted.
-func (r *router) race(ctx context.Context, clients []*Client, try func(ctx context.Context, i int) error) (first int, errs []error) {
+func (r *router) race(ctx context.Context, clients []*Cluster, try func(ctx context.Context, i int) error) (first int, errs []error) {
 	ctx, finish := context.WithCancel(ctx)
 	defer finish()
 	errs = make([]error, len(clients))
-	inParallel(clients, func(i int, one *Client) {
+	inParallel(clients, func(i int, one *Cluster) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		defer r.track(&pendingRequest{at: one, needed: func() bool { return !r.isRemoved(one) }, interrupt: cancel})()
@@ -103,29 +100,21 @@ func (r *router) race(ctx context.Context, clients []*Client, try func(ctx conte
 	return slices.Index(errs, nil), errs
 }
 
-// In returns the client of the cluster that a listing or an event names. It is bound like the result of For. The empty name stands for
-// the cluster of c. In sends nothing, and returns [ErrInvalid] with [ReasonWrongCluster] for a name that c has not heard of.
-func (c *Client) In(cluster string) (*Client, error) {
-	switch {
-	case cluster == "" || cluster == c.Cluster():
-		return c.one, nil
-	case c.router == nil:
-		return nil, errUnknownCluster(cluster)
-	}
-	return c.router.client(cluster)
-}
+// In returns the cluster that a listing or an event names, or the home cluster for an empty name.
+// It sends no request, and returns [ErrInvalid] with [ReasonWrongCluster] for an unknown name.
+func (c *Client) In(cluster string) (*Cluster, error) { return c.router.client(cluster) }
 
 // find is like In, but looks for a cluster that has been added lately.
-func (c *Client) find(ctx context.Context, cluster string) (*Client, error) {
-	if one, err := c.In(cluster); err == nil || !c.routing() {
+func (c *Client) find(ctx context.Context, cluster string) (*Cluster, error) {
+	if one, err := c.In(cluster); err == nil {
 		return one, err
 	}
-	c.router.refresh(ctx, c.one, func() bool { return c.router.table.Load() == nil })
+	c.router.refresh(ctx, c.home, func() bool { return c.router.table.Load() == nil })
 	if _, err := c.Clusters(ctx); err != nil {
 		return nil, err
 	}
 	return c.In(cluster)
 }
 
-// Client returns the client of the session's cluster. It is bound like the result of [Client.For].
-func (s *Session) Client() *Client { return s.client }
+// Cluster returns the cluster that the session belongs to.
+func (s *Session) Cluster() *Cluster { return s.client }

@@ -29,9 +29,6 @@ type Config struct {
 	// Cluster is the expected name of the cluster. If empty, the client accepts the cluster that
 	// answers first.
 	Cluster string
-	// OneCluster keeps the client from following the routes of a federation. Paths of other clusters then fail with ReasonMoved, and
-	// listings lack them.
-	OneCluster bool
 	// Agent is the name and version of the program, for the nodes' logs and as the label of the
 	// client's own session. It may be empty, and has at most 256 bytes.
 	Agent string

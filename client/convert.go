@@ -32,13 +32,6 @@ func later(a, b Position) Position {
 //lockstep:copy event(*lockstepv1.Event) Event Clock=timeOfDay(ClockNs) Locks=- Cluster=-
 //lockstep:copy readInfo(*lockstepv1.ReadInfo) ReadInfo More=- Cluster=- Parts=-
 //lockstep:copy mark(*lockstepv1.ClockMark) clockMark from=LogTimeNs at=timeOfDay(ClockNs)
-//lockstep:copy explanation(*lockstepv1.Explanation) *Explanation Read=Info
-//lockstep:copy explained(*lockstepv1.ExplainedWaiter) ExplainedWaiter WaiterInfo=Waiter Blockers=InTheWay
-
-//lockstep:copy foundLocks(*lockstepv1.LockList) *FoundLocks Read=Info
-//lockstep:copy foundSessions(*lockstepv1.SessionList) *FoundSessions Read=Info
-//lockstep:copy waitGraph(*lockstepv1.WaitGraph) *WaitGraph Read=Info
-//lockstep:copy blockingLock(*lockstepv1.BlockingLock) BlockingLock Cluster=-
 //lockstep:copy member(*lockstepv1.Member) Member
 
 func finishLockInfo(l *LockInfo, _ *lockstepv1.Lock) {

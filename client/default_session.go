@@ -46,18 +46,23 @@ func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Contex
 // Acquire and Do use the client's default session. The client opens it on first use, and replaces it after it has
 // expired. Acquire returns the same errors as [Lock.Acquire], but retries if the session expires during the wait.
 func (c *Client) Acquire(ctx context.Context, path string, opts ...LockOption) (*Grant, error) {
+	return acquireAtOwner(ctx, c, path, opts)
+}
+
+// acquireAtOwner acquires a lock in the default session of the cluster that owns its path.
+func acquireAtOwner(ctx context.Context, t Target, path string, opts []LockOption) (*Grant, error) {
 	options := lockOptionsOf(opts)
 	var grant *Grant
 	q := routed{op: "acquire", path: path, wait: options.wait, stays: options.persistent}
-	err := c.route(ctx, q, func(ctx context.Context, one *Client, wait time.Duration) (err error) {
+	err := route(ctx, t, q, func(ctx context.Context, one *Cluster, wait time.Duration) (err error) {
 		grant, err = one.acquireOwn(ctx, path, wait, opts)
 		return err
 	})
 	return grant, err
 }
 
-// acquireOwn acquires a lock in the default session of the client's own cluster.
-func (c *Client) acquireOwn(ctx context.Context, path string, wait time.Duration, opts []LockOption) (*Grant, error) {
+// acquireOwn acquires a lock in the default session of the cluster.
+func (c *Cluster) acquireOwn(ctx context.Context, path string, wait time.Duration, opts []LockOption) (*Grant, error) {
 	for began, rest := c.mono().Now(), wait; ; {
 		s, err := c.defaultSession.getUnless(ctx, c, func() error { return c.refuseInOutage(ctx, path, wait) })
 		if err != nil {
@@ -75,8 +80,8 @@ func (c *Client) acquireOwn(ctx context.Context, path string, wait time.Duration
 }
 
 // writeAtOwner calls write with the default session of the cluster that owns a path.
-func (c *Client) writeAtOwner(ctx context.Context, op, path string, write func(*Session) error) error {
-	return c.route(ctx, routed{op: op, path: path, stays: true}, func(ctx context.Context, one *Client, _ time.Duration) error {
+func writeAtOwner(ctx context.Context, t Target, op, path string, write func(*Session) error) error {
+	return route(ctx, t, routed{op: op, path: path, stays: true}, func(ctx context.Context, one *Cluster, _ time.Duration) error {
 		s, err := one.defaultSession.get(ctx, one)
 		if err != nil {
 			return err
@@ -86,13 +91,13 @@ func (c *Client) writeAtOwner(ctx context.Context, op, path string, write func(*
 }
 
 // get returns the session, and opens a new one if necessary.
-func (o *defaultSession) get(ctx context.Context, c *Client) (*Session, error) {
+func (o *defaultSession) get(ctx context.Context, c *Cluster) (*Session, error) {
 	return o.getUnless(ctx, c, func() error { return nil })
 }
 
 // getUnless is get, but gives up when refuse returns an error. Callers take turns to open the session, and each turn may take the
 // RequestTimeout.
-func (o *defaultSession) getUnless(ctx context.Context, c *Client, refuse func() error) (*Session, error) {
+func (o *defaultSession) getUnless(ctx context.Context, c *Cluster, refuse func() error) (*Session, error) {
 	if err := refuse(); err != nil {
 		return nil, err
 	}
@@ -122,7 +127,7 @@ func (o *defaultSession) getUnless(ctx context.Context, c *Client, refuse func()
 
 // end ends the session, so that others get its locks at once and not after its TTL. Nobody can use it
 // afterwards.
-func (o *defaultSession) end(c *Client) {
+func (o *defaultSession) end(c *Cluster) {
 	ctx, cancel := c.withTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	select {
@@ -154,4 +159,4 @@ func Retryable(err error) bool {
 
 // Backoff waits before a request is tried again. The time is random and grows with the
 // number of tries so far. Backoff returns false when ctx ended.
-func (c *Client) Backoff(ctx context.Context, tries int) bool { return c.pause(ctx, tries) }
+func (c *Client) Backoff(ctx context.Context, tries int) bool { return c.home.pause(ctx, tries) }

@@ -19,7 +19,7 @@ type ConfiguredCluster struct {
 }
 
 // configured returns the clusters of the configuration as it is now.
-func (c *Client) configured() []ConfiguredCluster {
+func (c *Cluster) configured() []ConfiguredCluster {
 	if c.deps.Clusters == nil {
 		return nil
 	}
@@ -27,7 +27,7 @@ func (c *Client) configured() []ConfiguredCluster {
 }
 
 // findConfigured returns the zero value for a cluster that the configuration lacks.
-func (c *Client) findConfigured(name string) ConfiguredCluster {
+func (c *Cluster) findConfigured(name string) ConfiguredCluster {
 	for _, cluster := range c.configured() {
 		if cluster.Name == name {
 			return cluster
@@ -36,9 +36,9 @@ func (c *Client) findConfigured(name string) ConfiguredCluster {
 	return ConfiguredCluster{}
 }
 
-// dialCluster returns a client for one cluster of c's federation, with the network and the settings of c. It connects in the
+// dialCluster returns a standalone cluster of c's federation, with the network and the settings of c. It connects in the
 // background. If name is empty, it accepts any cluster. The caller must close it before c.
-func (c *Client) dialCluster(name string, addresses []string) (*Client, error) {
+func (c *Cluster) dialCluster(name string, addresses []string) (*Cluster, error) {
 	other, err := c.newSibling(name, addresses)
 	if err != nil {
 		return nil, err
@@ -47,13 +47,12 @@ func (c *Client) dialCluster(name string, addresses []string) (*Client, error) {
 	return other, nil
 }
 
-// newSibling is dialCluster, but leaves it to the caller to start the client.
-func (c *Client) newSibling(name string, addresses []string) (*Client, error) {
+// newSibling is dialCluster, but leaves it to the caller to start the cluster.
+func (c *Cluster) newSibling(name string, addresses []string) (*Cluster, error) {
 	cfg, deps := c.cfg, c.deps
 	cfg.Cluster = name
-	cfg.OneCluster = true
 	var configured ConfiguredCluster
-	if name == c.Cluster() {
+	if name == c.Name() {
 		cfg.Endpoints = c.withListed(slices.Clone(c.known()))
 	} else {
 		configured = c.findConfigured(name)
@@ -80,13 +79,13 @@ func (c *Client) newSibling(name string, addresses []string) (*Client, error) {
 	if deps.Observer != nil {
 		deps.Observer = deps.Observer.Dialed(name)
 	}
-	other := newClient(cfg, deps)
+	other := newCluster(cfg, deps)
 	other.listed = addresses
 	return other, nil
 }
 
 // withListed appends the further addresses that the federation names for the cluster, which may have been restored elsewhere.
-func (c *Client) withListed(addresses []string) []string {
+func (c *Cluster) withListed(addresses []string) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, address := range c.listed {

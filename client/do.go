@@ -100,7 +100,7 @@ func (s *Session) Locker(path string, opts ...LockOption) *Locker {
 
 // Lock blocks until the lock is granted. It panics with an *Error if that can never happen.
 func (l *Locker) Lock() {
-	lock := l.session.Lock(l.path, append(l.opts[:len(l.opts):len(l.opts)], WithOwner(l.session.client.NewOwner()))...)
+	lock := l.session.Lock(l.path, append(l.opts[:len(l.opts):len(l.opts)], WithOwner(l.session.client.newOwner()))...)
 	for tries := 0; ; tries++ {
 		g, err := lock.Acquire(context.Background())
 		switch {

@@ -27,7 +27,7 @@
 //     [Client.NewSession] opens another, for locks that must live and die together.
 //   - A [Lock] is a session's handle on a path, and [Locks] is one on several paths.
 //   - A [Lease] holds locks without a session, for whoever knows its secret. [Client.AcquireLease] returns one.
-//   - [Client.ListLocks], [Client.Watch] and [Client.Explain] show who holds locks and who waits.
+//   - [Client.ListLocks] and [Client.Watch] show who holds locks. Package [lockstep/client/inspect] explains why requests wait.
 //   - The packages election, semaphore, rwlock and barrier, below this one, are recipes built on locks.
 //   - Package [lockstep/client/admin] is for operators: members, rights, backups and the audit log.
 //   - If the paths are divided among several clusters, the client finds them by itself. Only explicit sessions need [Client.For].
@@ -61,4 +61,19 @@
 //   - [ErrInvalid]: the request is wrong, and a retry does not help.
 //
 // Many also match a more precise [Reason]. errors.As finds the details in an [*Error].
+//
+// # Layers
+//
+// From top to bottom, with the prefixes of their file names:
+//
+//   - [Client] (client, open, route) has the options and the routing table. It follows moves, and
+//     merges reads and watches that span clusters.
+//   - [Cluster] (cluster) is the connection to one cluster, and knows no other. It reaches its
+//     Client only through two callbacks.
+//   - Sessions, locks and leases (session, lock, lease), reads (read, value) and watches (watch) each
+//     belong to one Cluster.
+//   - Connections (conn) dial nodes, retry calls, and run the failure detector and the circuit
+//     breaker. They know no routes.
+//
+// The packages below this one use its internal API (backend) through client/internal/backend.
 package client

@@ -5,17 +5,15 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
-	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/internal/backend"
 	"lockstep/engine/routes"
 )
 
-// readAnswer is the answer to a read of a prefix.
-type readAnswer interface{ GetInfo() *lockstepv1.ReadInfo }
-
 // share is one cluster's answer to a read of a prefix.
-type share[A readAnswer] struct {
-	from   *Client
+type share[A backend.Response] struct {
+	from   *Cluster
 	answer A
 	// table says which paths the answer covers. It is nil if the cluster serves the whole prefix.
 	table *routes.Table
@@ -23,32 +21,46 @@ type share[A readAnswer] struct {
 }
 
 // gathering is a read of a prefix whose paths may belong to several clusters.
-type gathering[A readAnswer] struct {
-	client     *Client
+type gathering[A backend.Response] struct {
+	target     Target
 	op, prefix string
 	options    readOptions
 	// fetch asks one cluster. alone is set if no other is asked. Calls may be concurrent.
-	fetch func(ctx context.Context, one *Client, alone bool) (A, error)
+	fetch func(ctx context.Context, one *Cluster, alone bool) (A, error)
 }
 
-// gather returns answers that cover each path of the prefix exactly once. It asks again if a range moves between two answers.
+// gather returns the responses of all owners for a Client, and a single response for a Cluster.
 func (g gathering[A]) gather(ctx context.Context) ([]share[A], error) {
-	c, prefix := g.client, cmp.Or(g.prefix, routes.Root)
-	ctx, cancel := g.options.limit(ctx, c)
+	ctx, cancel := g.options.limit(ctx, g.target.homeCluster())
 	defer cancel()
-	q := routed{op: g.op, path: g.prefix, began: c.mono().Now()}
+	if c, is := g.target.(*Client); is {
+		return g.gatherFromOwners(ctx, c)
+	}
+	var s share[A]
+	err := route(ctx, g.target, routed{op: g.op, path: g.prefix}, func(ctx context.Context, one *Cluster, _ time.Duration) error {
+		s = g.ask(ctx, one, true /* alone */)
+		return s.err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return []share[A]{s}, nil
+}
+
+// gatherFromOwners returns responses that cover each path of the prefix exactly once. It retries if
+// a range moves between two responses.
+func (g gathering[A]) gatherFromOwners(ctx context.Context, c *Client) ([]share[A], error) {
+	prefix := cmp.Or(g.prefix, routes.Root)
+	q := routed{op: g.op, path: g.prefix, began: c.home.mono().Now()}
 	var latest routes.Routes
 	for {
-		owners, err := c.owners(prefix)
+		owners, err := c.router.clients(c.router.routes().Below(prefix).Owners())
 		if err != nil {
 			return nil, withOp(g.op, g.prefix, err)
 		}
 		shares := make([]share[A], len(owners))
-		inParallel(owners, func(i int, one *Client) { shares[i] = g.ask(ctx, one, len(owners) == 1) })
-		if !c.routing() && shares[0].err == nil {
-			return shares, nil
-		}
-		latest = g.learn(latest, shares)
+		inParallel(owners, func(i int, one *Cluster) { shares[i] = g.ask(ctx, one, len(owners) == 1) })
+		latest = g.learn(c.router, latest, shares)
 		if complete := covering(latest, prefix, shares); complete != nil {
 			return complete, nil
 		}
@@ -59,23 +71,15 @@ func (g gathering[A]) gather(ctx context.Context) ([]share[A], error) {
 			}
 			why = cmp.Or(s.err, why)
 		}
-		if err := q.pause(ctx, c, why); err != nil {
+		if err := q.pause(ctx, c.home, why); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// owners returns the clients to which the table sends the paths at and below a prefix.
-func (c *Client) owners(prefix string) ([]*Client, error) {
-	if !c.routing() {
-		return []*Client{c.one}, nil
-	}
-	return c.router.clients(c.router.routes().Below(prefix).Owners())
-}
-
-func (g gathering[A]) ask(ctx context.Context, one *Client, alone bool) share[A] {
+func (g gathering[A]) ask(ctx context.Context, one *Cluster, alone bool) share[A] {
 	s := share[A]{from: one}
-	err := g.client.attempt(ctx, one, routed{path: cmp.Or(g.prefix, routes.Root)}, func(ctx context.Context) (err error) {
+	err := g.target.attempt(ctx, one, routed{path: cmp.Or(g.prefix, routes.Root)}, func(ctx context.Context) (err error) {
 		s.answer, err = g.fetch(ctx, one, alone)
 		return err
 	})
@@ -88,15 +92,14 @@ func (g gathering[A]) ask(ctx context.Context, one *Client, alone bool) share[A]
 
 // learn merges the tables of answers into the routes from earlier ones. No single table need be right about all clusters. If the answers
 // contradict the client's table, it adopts the result.
-func (g gathering[A]) learn(latest routes.Routes, shares []share[A]) routes.Routes {
-	r := g.client.router
+func (g gathering[A]) learn(r *router, latest routes.Routes, shares []share[A]) routes.Routes {
 	merged := routes.Table{Confirmed: true}
 	outdated := false
 	for _, s := range shares {
 		if s.table != nil {
 			latest = latest.Merge(s.table.Routes)
 			merged.Federation, merged.Clusters = s.table.Federation, merged.Clusters.Merge(s.table.Clusters...)
-			outdated = outdated || !agrees(r.routes(), cmp.Or(g.prefix, routes.Root), s.from.Cluster(), s.table)
+			outdated = outdated || !agrees(r.routes(), cmp.Or(g.prefix, routes.Root), s.from.Name(), s.table)
 		}
 	}
 	if merged.Federation != "" {
@@ -107,12 +110,12 @@ func (g gathering[A]) learn(latest routes.Routes, shares []share[A]) routes.Rout
 }
 
 // covering returns the answers of the owners of a prefix, or nil unless each has answered for exactly its paths.
-func covering[A readAnswer](all routes.Routes, prefix string, shares []share[A]) (complete []share[A]) {
+func covering[A backend.Response](all routes.Routes, prefix string, shares []share[A]) (complete []share[A]) {
 	if len(shares) == 1 && shares[0].err == nil && shares[0].table.ServesAll(prefix) {
 		return shares
 	}
 	for _, owner := range all.Below(prefix).Owners() {
-		i := slices.IndexFunc(shares, func(s share[A]) bool { return s.from.Cluster() == owner })
+		i := slices.IndexFunc(shares, func(s share[A]) bool { return s.from.Name() == owner })
 		if i < 0 || shares[i].err != nil || !agrees(all, prefix, owner, shares[i].table) {
 			return nil
 		}
@@ -122,7 +125,7 @@ func covering[A readAnswer](all routes.Routes, prefix string, shares []share[A])
 }
 
 // readOf returns the ReadInfo of one answer, with those of all as its parts if there are several.
-func readOf[A readAnswer](shares []share[A], i int) ReadInfo {
+func readOf[A backend.Response](shares []share[A], i int) ReadInfo {
 	read := shares[i].from.origin().readInfo(shares[i].answer.GetInfo())
 	if len(shares) > 1 {
 		for _, s := range shares {
@@ -132,23 +135,12 @@ func readOf[A readAnswer](shares []share[A], i int) ReadInfo {
 	return read
 }
 
-// inParallel calls do for each of at least one client, and waits for all calls.
-func inParallel(clients []*Client, do func(i int, one *Client)) {
+// inParallel calls do for each of at least one cluster, and waits for all calls.
+func inParallel(clients []*Cluster, do func(i int, one *Cluster)) {
 	var calls sync.WaitGroup
 	for i := 1; i < len(clients); i++ {
 		calls.Go(func() { do(i, clients[i]) })
 	}
 	do(0, clients[0])
 	calls.Wait()
-}
-
-// firstOf returns the index of the list whose first item comes first, or -1 if all are empty.
-func firstOf[T any](lists [][]T, compare func(a, b T) int) int {
-	first := -1
-	for i, items := range lists {
-		if len(items) > 0 && (first < 0 || compare(items[0], lists[first][0]) < 0) {
-			first = i
-		}
-	}
-	return first
 }

@@ -19,10 +19,12 @@ import (
 //
 // A handle does not notice a release through another handle. So stop the work before you pass the secret on.
 type Lease struct {
+	// client searches for the lease's cluster. It is nil if that is known from the start.
 	client *Client
+	now    func() validity.Reading
 	secret string
-	// cluster is the client of the cluster that has the lease, or nil while that is unknown.
-	cluster atomic.Pointer[Client]
+	// cluster is the cluster that has the lease, or nil while that is unknown.
+	cluster atomic.Pointer[Cluster]
 	// stray is set if the cluster has refused the request without a receipt, and an earlier copy may still arrive.
 	stray bool
 	// onQueued is LeaseRequest.OnQueued.
@@ -41,10 +43,13 @@ const unlimitedValidity = 100 * 365 * 24 * time.Hour
 // Lease returns a handle on the lease with a secret, which any process may have acquired. It does not contact the service: the
 // handle knows no grants, and is not held, until Extend has succeeded. In a federation, its first request goes to all clusters.
 func (c *Client) Lease(secret string) *Lease {
-	l := &Lease{client: c, secret: secret}
-	if !c.routing() {
-		l.cluster.Store(c.one)
-	}
+	return &Lease{client: c, now: c.home.now, secret: secret}
+}
+
+// Lease is like [Client.Lease], for a lease that is known to be in this cluster.
+func (c *Cluster) Lease(secret string) *Lease {
+	l := &Lease{now: c.now, secret: secret}
+	l.cluster.Store(c)
 	return l
 }
 
@@ -89,7 +94,7 @@ func (l *Lease) HeldUntil() time.Time {
 	if l.over {
 		return time.Time{}
 	}
-	now := l.client.now()
+	now := l.now()
 	return until(now, l.span.Remaining(now))
 }
 
@@ -171,6 +176,6 @@ func (l *Lease) learn(ctx context.Context, q *query) (waits bool, err error) {
 	}
 	forEach(l.grants, origin(l.Cluster()).grant)
 	remaining := cmp.Or(time.Duration(answer.GetHoldRemainingNs()), unlimitedValidity)
-	l.span = validity.Later(l.span, validity.Since(q.first, validity.HoldLength(remaining)), l.client.now())
+	l.span = validity.Later(l.span, validity.Since(q.first, validity.HoldLength(remaining)), l.now())
 	return false, nil
 }

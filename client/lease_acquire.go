@@ -54,7 +54,16 @@ type LeaseRequest struct {
 //   - [ErrInvalid] with [ReasonValueChanged]: the value does not have the version r.IfVersion.
 //   - Any other error of [Lock.Acquire].
 func (c *Client) AcquireLease(ctx context.Context, r LeaseRequest, opts ...LockOption) (*Lease, error) {
-	r.Label = cmp.Or(r.Label, c.cfg.Agent)
+	return acquireLease(ctx, c, r, opts)
+}
+
+// AcquireLease is like [Client.AcquireLease], but does not follow the locks to another cluster.
+func (c *Cluster) AcquireLease(ctx context.Context, r LeaseRequest, opts ...LockOption) (*Lease, error) {
+	return acquireLease(ctx, c, r, opts)
+}
+
+func acquireLease(ctx context.Context, t Target, r LeaseRequest, opts []LockOption) (*Lease, error) {
+	r.Label = cmp.Or(r.Label, t.homeCluster().cfg.Agent)
 	options := lockOptionsOf(opts)
 	if err := r.check(&options); err != nil {
 		return nil, err
@@ -64,7 +73,7 @@ func (c *Client) AcquireLease(ctx context.Context, r LeaseRequest, opts ...LockO
 	}
 	var l *Lease
 	err := traceAcquire(ctx, r.Path, func(ctx context.Context) (err error) {
-		l, err = c.routeLease(ctx, r, options)
+		l, err = routeLease(ctx, t, r, options)
 		return err
 	})
 	return l, err
@@ -72,19 +81,19 @@ func (c *Client) AcquireLease(ctx context.Context, r LeaseRequest, opts ...LockO
 
 // routeLease acquires a lease at the owner of its locks. A secret of the caller must not be in doubt at one cluster and in use at
 // another.
-func (c *Client) routeLease(ctx context.Context, r LeaseRequest, options lockOptions) (*Lease, error) {
+func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptions) (*Lease, error) {
 	q := routed{op: "acquire", path: r.Path, wait: options.wait, stays: r.Secret != ""}
 	for _, other := range r.And {
 		q.path = min(q.path, other.Path) // its owner decides
 	}
 	var l *Lease
 	var strays []*Lease
-	err := c.route(ctx, q, func(ctx context.Context, one *Client, wait time.Duration) error {
+	err := route(ctx, t, q, func(ctx context.Context, one *Cluster, wait time.Duration) error {
 		if err := one.links[0].breaker.refuse(ctx, q.op, r.Path, wait); err != nil {
 			return err
 		}
 		if r.Secret == "" || !q.stays && l.over { // a withdrawal has used the secret up
-			r.Secret = c.newLeaseSecret()
+			r.Secret = t.homeCluster().newLeaseSecret()
 		}
 		l = one.Lease(r.Secret)
 		l.onQueued = r.OnQueued
@@ -95,7 +104,7 @@ func (c *Client) routeLease(ctx context.Context, r LeaseRequest, options lockOpt
 		return err
 	})
 	for _, stray := range strays {
-		if err != nil || stray.client != l.client || stray.secret != l.secret {
+		if err != nil || stray.cluster.Load() != l.cluster.Load() || stray.secret != l.secret {
 			stray.releaseInBackground()
 		}
 	}
@@ -105,7 +114,7 @@ func (c *Client) routeLease(ctx context.Context, r LeaseRequest, options lockOpt
 	return l, nil
 }
 
-func (c *Client) newLeaseSecret() string {
+func (c *Cluster) newLeaseSecret() string {
 	var random [secretBytes / 2]byte
 	c.rng.fill(random[:])
 	return hex.EncodeToString(random[:])
@@ -178,12 +187,13 @@ func (l *Lease) acquire(ctx context.Context, m *lockstepv1.AcquireLease) error {
 
 // await returns when it is time to repeat the request.
 func (l *Lease) await(ctx context.Context) {
-	ctx, cancel := l.client.withTimeout(ctx, awaitTimeout)
+	c := l.cluster.Load()
+	ctx, cancel := c.withTimeout(ctx, awaitTimeout)
 	defer cancel()
 	q := newQuery("acquire", "")
 	q.frame.Body = &lockstepv1.ClientFrame_AwaitLease{AwaitLease: &lockstepv1.AwaitLease{Secret: []byte(l.secret)}}
-	if _, err := ask(ctx, l.client.links[0], q, (*lockstepv1.NodeFrame).GetDone); err != nil {
-		l.client.pause(ctx, 0)
+	if _, err := ask(ctx, c.links[0], q, (*lockstepv1.NodeFrame).GetDone); err != nil {
+		c.pause(ctx, 0)
 	}
 }
 
@@ -195,14 +205,14 @@ func (withdrawal) overdue(*call) bool { return false }
 func (l *Lease) releaseInBackground() *query {
 	q := l.beginRelease()
 	q.handler = withdrawal{q}
-	l.client.links[0].submit(&q.call)
+	l.cluster.Load().links[0].submit(&q.call)
 	return q
 }
 
 // withdraw releases a lease whose request is unanswered, and returns the error of that request.
 func (l *Lease) withdraw(ctx context.Context, request *query) error {
 	q := l.releaseInBackground()
-	timer := l.client.mono().NewTimer(cancelTimeout)
+	timer := l.cluster.Load().mono().NewTimer(cancelTimeout)
 	defer timer.Stop()
 	var confirmed bool
 	select {

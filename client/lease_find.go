@@ -24,9 +24,9 @@ func askLease[A any](ctx context.Context, l *Lease, q *query, get func(*lockstep
 		return answer, one.blame(err)
 	}
 	if !l.client.Federated() {
-		answer, err := ask(ctx, l.client.links[0], q, get)
+		answer, err := ask(ctx, l.client.home.links[0], q, get)
 		if err == nil {
-			l.cluster.Store(l.client.one)
+			l.cluster.Store(l.client.home)
 		}
 		if !errors.Is(err, ErrLost) || !l.client.Federated() { // the refusal may be the first news of a federation
 			return answer, err
@@ -36,7 +36,7 @@ func askLease[A any](ctx context.Context, l *Lease, q *query, get func(*lockstep
 	if err != nil {
 		return nil, err
 	}
-	q.first = l.client.now() // no copy is sent earlier
+	q.first = l.now() // no copy is sent earlier
 	answers := make([]*A, len(clients))
 	first, errs := l.client.router.race(ctx, clients, func(ctx context.Context, i int) (err error) {
 		again := leaseQuery(q.op, q.path)

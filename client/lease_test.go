@@ -25,7 +25,7 @@ func TestALeaseBelongsToWhoeverKnowsItsSecret(t *testing.T) {
 		value, err := h.client.Value(ctx, "/c")
 		require.NoError(t, err)
 		assert.Equal(t, "mine", string(value.Data))
-		sessions, err := h.client.ListSessions(ctx).Collect()
+		sessions, err := h.client.Home().ListSessions(ctx).Collect()
 		require.NoError(t, err)
 		assert.True(t, sessions[len(sessions)-1].Lease)
 		_, err = h.client.AcquireLease(ctx, client.LeaseRequest{Path: "/d", Secret: l.Secret()})

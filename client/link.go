@@ -19,9 +19,9 @@ import (
 // owns each call from submit until the answer. Calls that a lost connection leaves unanswered are
 // sent again on the next one.
 //
-// Lock order: Session.mu before link.mu before Client.mu.
+// Lock order: Session.mu before link.mu before Cluster.mu.
 type link struct {
-	client *Client
+	client *Cluster
 	index  int
 	// nearest is set if the link prefers the nearest node to the leader.
 	nearest bool
@@ -62,7 +62,7 @@ type link struct {
 	breaker breaker
 }
 
-func newLink(c *Client, index int) *link {
+func newLink(c *Cluster, index int) *link {
 	l := &link{
 		client: c, index: index, ctx: c.ctx,
 		ready: make(chan struct{}), failures: make(chan dialRound, 1), found: make(chan *conn),

@@ -13,13 +13,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/internal/backend"
 	"lockstep/transport"
 	"lockstep/transport/simnet"
 )
 
 func (p *process) connected(t *testing.T) string {
 	t.Helper()
-	l := p.links[0]
+	l := p.home.links[0]
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conn == nil {
@@ -36,8 +37,8 @@ func TestClientFindsTheLeader(t *testing.T) {
 		synctest.Wait()
 		pass(time.Second)
 		assert.Equal(t, "n3", c.connected(t))
-		assert.Len(t, c.Members(), 3)
-		assert.Equal(t, "test", c.Cluster())
+		assert.Len(t, c.Home().Members(), 3)
+		assert.Equal(t, "test", c.Home().Name())
 	})
 }
 
@@ -178,7 +179,7 @@ func TestRemovedNodeMakesNoMemberForgotten(t *testing.T) {
 		s.net.Partition("c", "n3")
 		pass(10 * time.Second)
 		require.Equal(t, "n1", c.connected(t))
-		assert.Contains(t, c.candidates(""), all[1].GetAddress())
+		assert.Contains(t, c.home.candidates(""), all[1].GetAddress())
 	})
 }
 
@@ -187,17 +188,17 @@ func TestJoiningNodeMakesNoMemberForgotten(t *testing.T) {
 		s := newService(t, "n1", "n3")
 		c := s.connect(t, "c", func(cfg *Config) { cfg.Endpoints = []string{s.nodes[0].GetAddress()} })
 		pass(time.Second)
-		joining := &lockstepv1.Welcome{Cluster: c.cluster, Epoch: c.epoch, Leader: s.nodes[1]}
-		removed := &lockstepv1.Welcome{Cluster: c.cluster, Epoch: c.epoch, Members: s.nodes[:1]}
-		require.NoError(t, c.noteWelcome(joining))
-		require.NoError(t, c.noteWelcome(removed))
-		assert.Contains(t, c.candidates(""), s.nodes[1].GetAddress())
+		joining := &lockstepv1.Welcome{Cluster: c.home.name, Epoch: c.home.epoch, Leader: s.nodes[1]}
+		removed := &lockstepv1.Welcome{Cluster: c.home.name, Epoch: c.home.epoch, Members: s.nodes[:1]}
+		require.NoError(t, c.home.noteWelcome(joining))
+		require.NoError(t, c.home.noteWelcome(removed))
+		assert.Contains(t, c.home.candidates(""), s.nodes[1].GetAddress())
 	})
 }
 
 // searching returns a client's link and its connection, as if a search for a better one had begun.
 func searching(c *process) (*link, *conn) {
-	l := c.links[0]
+	l := c.home.links[0]
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.seeking = true
@@ -300,7 +301,7 @@ func TestSessionsShareConnections(t *testing.T) {
 			sessions = append(sessions, c.session(t))
 		}
 		assert.Equal(t, 4, s.net.Connections("c", "n1"))
-		for _, l := range c.links {
+		for _, l := range c.home.links {
 			assert.Equal(t, 16, l.load())
 		}
 		bundles := 0
@@ -384,14 +385,14 @@ func TestStatusOfOneNode(t *testing.T) {
 		s := newService(t, "n1", "n2")
 		c := s.connect(t, "c")
 		pass(time.Second) // until it has found the leader
-		st, err := c.AdminBackend().Status(t.Context(), "n2:1")
+		st, err := backend.Of(c).Status(t.Context(), "n2:1")
 		require.NoError(t, err)
 		assert.Equal(t, "n2", st.Node)
 		assert.Equal(t, "n1", st.Leader.Node)
-		st, err = c.AdminBackend().Status(t.Context(), "")
+		st, err = backend.Of(c).Status(t.Context(), "")
 		require.NoError(t, err)
 		assert.Equal(t, "n1", st.Node)
-		_, err = c.AdminBackend().Status(t.Context(), "nowhere:1")
+		_, err = backend.Of(c).Status(t.Context(), "nowhere:1")
 		require.ErrorIs(t, err, ErrUnavailable)
 	})
 }
@@ -414,8 +415,8 @@ func TestStatusOfABusyNode(t *testing.T) {
 	run(t, func(t *testing.T) {
 		c := newService(t, "n1").connect(t, "c")
 		pass(time.Second)
-		c.deps.Network = &busyNetwork{c.deps.Network, 3}
-		st, err := c.AdminBackend().Status(t.Context(), "n1:1")
+		c.home.deps.Network = &busyNetwork{c.home.deps.Network, 3}
+		st, err := backend.Of(c).Status(t.Context(), "n1:1")
 		require.NoError(t, err)
 		assert.Equal(t, "n1", st.Node)
 	})

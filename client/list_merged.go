@@ -7,27 +7,28 @@ import (
 	"strings"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/internal/backend"
 	"lockstep/engine/routes"
 )
 
 // pathItem is an item of a listing that is ordered by path.
 type pathItem interface{ GetPath() string }
 
-// GetInfo implements readAnswer.
+// GetInfo implements backend.Response.
 func (p page[T]) GetInfo() *lockstepv1.ReadInfo { return p.read }
 
 // listByPath is like paged, but merges the pages of all clusters that have paths at or below prefix.
 func listByPath[T pathItem, U any](
 	ctx context.Context, source gathering[page[T]], convert func(origin, T) U,
-	fetch func(ctx context.Context, one *Client, last T) (page[T], error),
+	fetch func(ctx context.Context, one *Cluster, last T) (page[T], error),
 ) *List[U] {
 	l := new(List[U])
 	l.items = func(yield func(U, error) bool) {
 		m := &mergedPages[T]{source: source}
-		m.source.fetch = func(ctx context.Context, one *Client, _ bool) (page[T], error) { return fetch(ctx, one, m.last) }
+		m.source.fetch = func(ctx context.Context, one *Cluster, _ bool) (page[T], error) { return fetch(ctx, one, m.last) }
 		err := m.begin(ctx)
 		for err == nil {
-			i := firstOf(m.unread, func(a, b T) int { return strings.Compare(a.GetPath(), b.GetPath()) })
+			i := backend.FirstOf(m.unread, func(a, b T) int { return strings.Compare(a.GetPath(), b.GetPath()) })
 			l.read = m.reads[max(i, 0)]
 			if i < 0 {
 				return
@@ -73,14 +74,14 @@ func (m *mergedPages[T]) refill(ctx context.Context, i int) error {
 	if len(m.pages) == 1 {
 		return m.begin(ctx)
 	}
-	c, prefix, old := m.source.client, cmp.Or(m.source.prefix, routes.Root), m.pages[i]
-	ctx, cancel := m.source.options.limit(ctx, c)
+	t, prefix, old := m.source.target, cmp.Or(m.source.prefix, routes.Root), m.pages[i]
+	ctx, cancel := m.source.options.limit(ctx, old.from)
 	defer cancel()
 	next := m.source.ask(ctx, old.from, false /* alone */)
-	if next.err != nil && !c.follow(ctx, old.from, prefix, next.err) {
+	if next.err != nil && !t.follow(ctx, old.from, prefix, next.err) {
 		return next.err
 	}
-	if next.err != nil || !agrees(old.table.Routes, prefix, old.from.Cluster(), next.table) {
+	if next.err != nil || !agrees(old.table.Routes, prefix, old.from.Name(), next.table) {
 		return m.begin(ctx)
 	}
 	m.pages[i], m.unread[i] = next, next.answer.items

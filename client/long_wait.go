@@ -1,6 +1,10 @@
 package client
 
-import "context"
+import (
+	"context"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
 
 // reportWait logs who is in the way of a request that has waited for Config.LongWait. A client reports one request at a time, and
 // skips those that become due meanwhile.
@@ -10,15 +14,17 @@ func (a *acquire) reportWait(ctx context.Context) {
 		return
 	}
 	defer c.reporting.Store(false)
-	x, err := c.Explain(ctx, a.sole[0].lock.path, 1)
-	if err != nil || len(x.Waiters) == 0 {
+	m := &lockstepv1.Explain{Path: a.sole[0].lock.path, Limit: 1}
+	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: m}}
+	x, err := read(ctx, c, "explain", m.GetPath(), readOptions{}, frame, (*lockstepv1.NodeFrame).GetExplanation)
+	if err != nil || len(x.GetWaiters()) == 0 {
 		return // an outage is logged elsewhere
 	}
 	var holders []string
-	for _, blocker := range x.Waiters[0].Blockers {
-		for i := range x.Sessions {
-			if blocker.Holder != nil && blocker.Holder.Session == x.Sessions[i].Session {
-				holders = append(holders, x.Sessions[i].Label)
+	for _, blocker := range x.GetWaiters()[0].GetInTheWay() {
+		for _, s := range x.GetSessions() {
+			if blocker.GetHolder().GetSession() == s.GetSession() {
+				holders = append(holders, s.GetLabel())
 			}
 		}
 	}

@@ -14,9 +14,9 @@ func TestClientKeepsTheMembersThatItKnows(t *testing.T) {
 	run(t, func(t *testing.T) {
 		c := newService(t, "n1").connect(t, "c")
 		known := []*lockstepv1.Member{{Node: "n1", Address: "n1:1"}, {Node: "n2", Address: "n2:1"}}
-		require.NoError(t, c.noteWelcome(&lockstepv1.Welcome{Cluster: c.Cluster(), Epoch: c.epoch, Members: known}))
-		require.NoError(t, c.noteWelcome(&lockstepv1.Welcome{Cluster: c.Cluster(), Epoch: c.epoch}))
-		assert.Len(t, c.Members(), 2)
+		require.NoError(t, c.home.noteWelcome(&lockstepv1.Welcome{Cluster: c.Home().Name(), Epoch: c.home.epoch, Members: known}))
+		require.NoError(t, c.home.noteWelcome(&lockstepv1.Welcome{Cluster: c.Home().Name(), Epoch: c.home.epoch}))
+		assert.Len(t, c.Home().Members(), 2)
 	})
 }
 
@@ -26,12 +26,12 @@ func TestClientLearnsTheIDOfARestoredCluster(t *testing.T) {
 	run(t, func(t *testing.T) {
 		c := newService(t, "n1").connect(t, "c")
 		leader := &lockstepv1.Member{Node: "n1", Address: "n1:1"}
-		restored := &lockstepv1.Welcome{Cluster: c.Cluster(), ClusterId: "new", Epoch: c.epoch + 1, Node: "n1", Leader: leader}
+		restored := &lockstepv1.Welcome{Cluster: c.Home().Name(), ClusterId: "new", Epoch: c.home.epoch + 1, Node: "n1", Leader: leader}
 		restored.Problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_WRONG_EPOCH}
-		require.Error(t, c.noteWelcome(restored))
+		require.Error(t, c.home.noteWelcome(restored))
 		restored.Problem = nil
-		old := &lockstepv1.Welcome{Cluster: c.Cluster(), ClusterId: "old", Epoch: restored.Epoch, Node: "n2"}
-		require.ErrorIs(t, c.noteWelcome(old), ErrInvalid)
-		require.NoError(t, c.noteWelcome(restored))
+		old := &lockstepv1.Welcome{Cluster: c.Home().Name(), ClusterId: "old", Epoch: restored.Epoch, Node: "n2"}
+		require.ErrorIs(t, c.home.noteWelcome(old), ErrInvalid)
+		require.NoError(t, c.home.noteWelcome(restored))
 	})
 }

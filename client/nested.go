@@ -33,12 +33,12 @@ func withoutDetachedGrants(ctx context.Context) context.Context {
 // refuseAcross refuses a wait without a limit under a grant of another cluster. Neither cluster could see a deadlock.
 func (l *Lock) refuseAcross(ctx context.Context, o *lockOptions) error {
 	c := l.session.client
-	if _, limited := ctx.Deadline(); limited || o.wait != noLimit || c.router == nil {
+	if _, limited := ctx.Deadline(); limited || o.wait != noLimit || c.standalone {
 		return nil
 	}
 	for _, g := range outerGrants(ctx) {
 		other := g.session.client
-		if other == c || other.router != c.router || g.over() {
+		if other == c || !c.sameClient(other) || g.over() {
 			continue
 		}
 		if err := c.checkServes(ctx, l.path); err != nil { // the path may have moved to the cluster of the grant
@@ -46,7 +46,7 @@ func (l *Lock) refuseAcross(ctx context.Context, o *lockOptions) error {
 		}
 		return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Reason: ReasonApart, Detail: fmt.Sprintf(
 			"this call runs under %s of cluster %s, and would wait in cluster %s, so nobody could detect a deadlock: "+
-				"limit the wait with WithWait or a deadline, or keep both locks in one cluster", g.Path(), other.Cluster(), c.Cluster())}
+				"limit the wait with WithWait or a deadline, or keep both locks in one cluster", g.Path(), other.Name(), c.Name())}
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ func TestSessionsSayWhatTheirClientsDo(t *testing.T) {
 			require.NoError(t, grant.Release(t.Context()))
 			<-c.Clocks().Mono.After(50 * time.Millisecond)
 		}
-		list := cl.ListSessions(t.Context())
+		list := cl.Home().ListSessions(t.Context())
 		all, err := list.Collect()
 		require.NoError(t, err)
 		require.Len(t, all, 2)

@@ -8,7 +8,7 @@ import (
 )
 
 // stamp reads the observer's time. It is called just before the clocks are read.
-func (c *Client) stamp() time.Duration {
+func (c *Cluster) stamp() time.Duration {
 	if c.deps.Observer == nil {
 		return 0
 	}

@@ -32,6 +32,9 @@ import (
 //     names
 //   - the data directory ./data
 //
+// LOCKSTEP_TRANSPORT, LOCKSTEP_SERVER_NAME and LOCKSTEP_ONLY_ENDPOINTS set the defaults for
+// [WithTransport], [WithServerName] and [WithOnlyEndpoints].
+//
 // `lockstep config` shows what a program without options would use.
 //
 // One client serves all goroutines of a program. Clients share no state, so a program that needs hundreds of them

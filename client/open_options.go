@@ -9,28 +9,6 @@ import (
 	"lockstep/internal/locate"
 )
 
-// Environment variables that Open reads for everything that no option sets.
-const (
-	// EnvEndpoints, LOCKSTEP_ENDPOINTS, has the addresses of nodes, separated by commas.
-	EnvEndpoints = locate.EnvEndpoints
-	// EnvCA, EnvCert and EnvKey, LOCKSTEP_CA and so on, name PEM files or have their text; see WithTLSFiles.
-	EnvCA   = locate.EnvCA
-	EnvCert = locate.EnvCert
-	EnvKey  = locate.EnvKey
-	// EnvData, LOCKSTEP_DATA, names the data directory of `lockstepd dev`; see WithDataDir.
-	EnvData = locate.EnvData
-	// EnvCluster, LOCKSTEP_CLUSTER, is the name of the cluster; see WithCluster.
-	EnvCluster = locate.EnvCluster
-	// EnvConfig, LOCKSTEP_CONFIG, names a configuration file; see WithConfigFile.
-	EnvConfig = locate.EnvConfig
-	// EnvTransport, LOCKSTEP_TRANSPORT, is auto, quic or tcp; see WithTransport.
-	EnvTransport = locate.EnvTransport
-	// EnvServerName, LOCKSTEP_SERVER_NAME, is a DNS name; see WithServerName.
-	EnvServerName = locate.EnvServerName
-	// EnvOnlyEndpoints, LOCKSTEP_ONLY_ENDPOINTS, is true or false; see WithOnlyEndpoints.
-	EnvOnlyEndpoints = locate.EnvOnlyEndpoints
-)
-
 // DefaultDataDir is the default data directory of `lockstepd dev`.
 const DefaultDataDir = locate.DefaultDataDir
 

@@ -44,6 +44,11 @@ type opening struct {
 //   - [ErrNotPermitted]: the client may not open a session.
 //   - [ErrInvalid]: an option is invalid.
 func (c *Client) NewSession(ctx context.Context, opts ...SessionOption) (*Session, error) {
+	return c.home.NewSession(ctx, opts...)
+}
+
+// NewSession is like [Client.NewSession], but opens the session in this cluster.
+func (c *Cluster) NewSession(ctx context.Context, opts ...SessionOption) (*Session, error) {
 	options := sessionOptions{ttl: defaultTTL}
 	for _, o := range opts {
 		o(&options)
@@ -121,7 +126,7 @@ func (c *Client) TakeOver(ctx context.Context, credential Credential) (*Session,
 		return nil, &Error{Op: "take over", Err: ErrInvalid, Detail: "the credential is missing its session or secret"}
 	}
 	one, err := c.find(ctx, credential.Cluster)
-	if err == nil && one != c.one && one.Epoch() == 0 {
+	if err == nil && one != c.home && one.Epoch() == 0 {
 		err = one.awaitConnection(ctx, routed{wait: noLimit})
 	}
 	if err != nil {
@@ -130,7 +135,7 @@ func (c *Client) TakeOver(ctx context.Context, credential Credential) (*Session,
 	return one.takeOver(ctx, credential)
 }
 
-func (c *Client) takeOver(ctx context.Context, credential Credential) (*Session, error) {
+func (c *Cluster) takeOver(ctx context.Context, credential Credential) (*Session, error) {
 	if epoch := c.Epoch(); credential.Epoch != epoch {
 		return nil, &Error{
 			Op: "take over", Err: ErrSessionExpired, Reason: ReasonNewEpoch,
@@ -186,8 +191,8 @@ func taken(err error) error {
 	return &uncertain
 }
 
-func (c *Client) newOpening(op string, secret []byte) *opening {
-	s := &Session{client: c.one, link: c.leastLoadedLink(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
+func (c *Cluster) newOpening(op string, secret []byte) *opening {
+	s := &Session{client: c, link: c.leastLoadedLink(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
 	s.feed.session = s
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	o := &opening{query: newQuery(op, ""), opens: s}

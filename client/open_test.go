@@ -17,6 +17,8 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/client/internal/backend"
+	"lockstep/internal/locate"
 	"lockstep/nodes"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/raftwire/memstore"
@@ -90,10 +92,10 @@ func nodeAndAuthority(t *testing.T) (dataDir string, authority *certs.Authority)
 // isolated keeps a test from finding the developer's own cluster.
 func isolated(t *testing.T) {
 	t.Helper()
-	for _, name := range []string{client.EnvEndpoints, client.EnvCA, client.EnvCert, client.EnvKey, client.EnvData, client.EnvCluster} {
+	for _, name := range []string{locate.EnvEndpoints, locate.EnvCA, locate.EnvCert, locate.EnvKey, locate.EnvData, locate.EnvCluster} {
 		t.Setenv(name, "")
 	}
-	t.Setenv(client.EnvConfig, os.DevNull)
+	t.Setenv(locate.EnvConfig, os.DevNull)
 	t.Chdir(t.TempDir())
 }
 
@@ -112,11 +114,11 @@ func TestOpenFindsItsCluster(t *testing.T) {
 			return client.Open(t.Context(), client.WithDataDir(dir))
 		},
 		"data directory by environment": func(t *testing.T) (*client.Client, error) {
-			t.Setenv(client.EnvData, dir)
+			t.Setenv(locate.EnvData, dir)
 			return client.Open(t.Context())
 		},
 		"nil for no options": func(t *testing.T) (*client.Client, error) {
-			t.Setenv(client.EnvData, dir)
+			t.Setenv(locate.EnvData, dir)
 			return client.Open(t.Context(), nil)
 		},
 		"data directory by default": func(t *testing.T) (*client.Client, error) {
@@ -126,17 +128,17 @@ func TestOpenFindsItsCluster(t *testing.T) {
 			return client.Open(t.Context())
 		},
 		"everything by environment": func(t *testing.T) (*client.Client, error) {
-			t.Setenv(client.EnvEndpoints, " , "+endpoint)
-			t.Setenv(client.EnvCA, file("ca.pem"))
-			t.Setenv(client.EnvCert, file("client.pem"))
-			t.Setenv(client.EnvKey, file("client-key.pem"))
+			t.Setenv(locate.EnvEndpoints, " , "+endpoint)
+			t.Setenv(locate.EnvCA, file("ca.pem"))
+			t.Setenv(locate.EnvCert, file("client.pem"))
+			t.Setenv(locate.EnvKey, file("client-key.pem"))
 			return client.Open(t.Context())
 		},
 		"configuration file": func(t *testing.T) (*client.Client, error) {
 			config := filepath.Join(dir, "client", "client.yaml")
 			require.NoError(t, os.WriteFile(config, []byte("clusters:\n  test:\n    endpoints: ['"+strings.TrimSpace(endpoint)+"']\n"+
 				"    ca: ca.pem\n    cert: client.pem\n    key: client-key.pem\n"), 0o600))
-			t.Setenv(client.EnvConfig, "/no/such/file")
+			t.Setenv(locate.EnvConfig, "/no/such/file")
 			return client.Open(t.Context(), client.WithConfigFile(config))
 		},
 		"files by option": func(t *testing.T) (*client.Client, error) {
@@ -355,7 +357,7 @@ func TestOpenReachesOtherClustersAsItsFileSays(t *testing.T) {
 	endpoint, err := os.ReadFile(filepath.Join(dir, "endpoints"))
 	require.NoError(t, err)
 	// Only the entry of the cluster has its address, and the transport that its node speaks.
-	dial := func(ca string) (*client.Client, error) {
+	dial := func(ca string) (*client.Cluster, error) {
 		const own = "    cert: client.pem\n    key: client-key.pem\n"
 		file := filepath.Join(dir, "client.yaml")
 		text := "clusters:\n  home:\n    endpoints: ['127.0.0.1:1']\n    transport: tcp\n    ca: ca.pem\n" + own +
@@ -364,11 +366,14 @@ func TestOpenReachesOtherClustersAsItsFileSays(t *testing.T) {
 		home, err := client.Open(t.Context(), client.WithConfigFile(file), client.WithCluster("home"), client.WithBackgroundConnect())
 		require.NoError(t, err)
 		t.Cleanup(func() { home.Close() })
-		return home.AdminBackend().Dial("test", nil)
+		other, disconnect, err := backend.Of(home).Dial("test", nil)
+		if err == nil {
+			t.Cleanup(disconnect)
+		}
+		return other, err
 	}
 	other, err := dial("ca.pem")
 	require.NoError(t, err)
-	defer other.Close()
-	require.NoError(t, errOf(other.Value(t.Context(), "/a")))
+	require.NoError(t, errOf(other.ListLocks(t.Context(), "/a").Collect()))
 	require.ErrorContains(t, errOf(dial("client.pem")), "Endpoints is empty", "it has another authority")
 }

@@ -9,11 +9,11 @@ import (
 // into the answer, because positions, log times and the numbers of sessions mean nothing in other clusters.
 type origin string
 
-func (c *Client) origin() origin {
-	if !c.Federated() {
+func (c *Cluster) origin() origin {
+	if !c.federated.Load() {
 		return ""
 	}
-	return origin(c.Cluster())
+	return origin(c.Name())
 }
 
 func (o origin) position(p *Position) {
@@ -42,22 +42,6 @@ func (o origin) session(s *SessionInfo) {
 func (o origin) read(r *ReadInfo) {
 	r.Cluster = string(o)
 	o.position(&r.Position)
-}
-
-func (o origin) blockingLock(l *BlockingLock) {
-	l.Cluster = string(o)
-	forEach(l.Holders, o.grant)
-	forEach(l.Requests, func(r *BlockedRequest) {
-		o.waiter(&r.Waiter)
-		forEach(r.Holds, o.blockingLock)
-	})
-}
-
-func (o origin) explanation(x *Explanation) {
-	o.lock(&x.Lock)
-	o.read(&x.Read)
-	forEach(x.Sessions, o.session)
-	forEach(x.Waiters, func(w *ExplainedWaiter) { o.waiter(&w.WaiterInfo) })
 }
 
 func (o origin) event(e *Event) {

@@ -30,7 +30,7 @@ func (s *Session) newOwnerSlot(o *lockOptions) *ownerSlot {
 	if o.owner != 0 {
 		return &ownerSlot{owner: o.owner, shared: true}
 	}
-	return &ownerSlot{owner: s.client.NewOwner()}
+	return &ownerSlot{owner: s.client.newOwner()}
 }
 
 // take returns the owner for a request. The caller must call settle with the outcome.
@@ -41,7 +41,7 @@ func (l *ownerSlot) take(s *Session) OwnerID {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.asking || l.holds != nil && !l.holds.over() {
-		return s.client.NewOwner()
+		return s.client.newOwner()
 	}
 	l.asking, l.holds = true, nil
 	return l.owner

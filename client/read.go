@@ -80,7 +80,7 @@ func readOptionsOf(opts []ReadOption) readOptions {
 }
 
 // limit applies ReadPageTimeout.
-func (o readOptions) limit(ctx context.Context, c *Client) (context.Context, context.CancelFunc) {
+func (o readOptions) limit(ctx context.Context, c *Cluster) (context.Context, context.CancelFunc) {
 	if o.timeout <= 0 {
 		return ctx, func() {}
 	}
@@ -88,25 +88,25 @@ func (o readOptions) limit(ctx context.Context, c *Client) (context.Context, con
 }
 
 // read sends a read to the owner of its path, and returns the part of its answer that get selects. Without a path, it asks the
-// client's own cluster.
+// home cluster.
 func read[A any](
-	ctx context.Context, c *Client, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
+	ctx context.Context, t Target, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
 ) (*A, error) {
-	answer, _, err := readAtOwner(ctx, c, op, path, o, frame, get)
+	answer, _, err := readAtOwner(ctx, t, op, path, o, frame, get)
 	return answer, err
 }
 
-// readAtOwner is read, and also returns the client of the cluster that it has asked.
+// readAtOwner is read, and also returns the cluster that it has asked.
 func readAtOwner[A any](
-	ctx context.Context, c *Client, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
-) (answer *A, from *Client, err error) {
-	ctx, cancel := o.limit(ctx, c)
+	ctx context.Context, t Target, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
+) (answer *A, from *Cluster, err error) {
+	from = t.homeCluster()
+	ctx, cancel := o.limit(ctx, from)
 	defer cancel()
 	if path == "" {
-		c = c.one
+		t = from
 	}
-	from = c.one
-	err = c.route(ctx, routed{op: op, path: path}, func(ctx context.Context, one *Client, _ time.Duration) (err error) {
+	err = route(ctx, t, routed{op: op, path: path}, func(ctx context.Context, one *Cluster, _ time.Duration) (err error) {
 		from = one
 		answer, err = readOwn(ctx, one, op, path, o, frame, get)
 		return err
@@ -114,9 +114,9 @@ func readAtOwner[A any](
 	return answer, from, err
 }
 
-// readOwn sends a read to the client's own cluster.
+// readOwn sends a read to one cluster, and does not retry it during a move.
 func readOwn[A any](
-	ctx context.Context, c *Client, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
+	ctx context.Context, c *Cluster, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
 ) (*A, error) {
 	if o.wrong == "" {
 		o.wrong = checkString("the path", path)
@@ -210,9 +210,18 @@ func paged[T, U any](convert func(T) U, fetch func(last T) (page[T], error)) *Li
 //   - [ErrUnavailable]: no node answered in time, or its state is older than [ReadStale] allows ([ReasonTooStale]).
 //   - [ErrInvalid]: the prefix or an option is invalid.
 func (c *Client) ListLocks(ctx context.Context, prefix string, opts ...ReadOption) *List[LockInfo] {
+	return listLocks(ctx, c, prefix, opts)
+}
+
+// ListLocks is like [Client.ListLocks], but lists only the locks of this cluster.
+func (c *Cluster) ListLocks(ctx context.Context, prefix string, opts ...ReadOption) *List[LockInfo] {
+	return listLocks(ctx, c, prefix, opts)
+}
+
+func listLocks(ctx context.Context, t Target, prefix string, opts []ReadOption) *List[LockInfo] {
 	options := readOptionsOf(opts)
-	source := gathering[page[*lockstepv1.Lock]]{client: c, op: "list locks", prefix: prefix, options: options}
-	fetch := func(ctx context.Context, one *Client, last *lockstepv1.Lock) (page[*lockstepv1.Lock], error) {
+	source := gathering[page[*lockstepv1.Lock]]{target: t, op: "list locks", prefix: prefix, options: options}
+	fetch := func(ctx context.Context, one *Cluster, last *lockstepv1.Lock) (page[*lockstepv1.Lock], error) {
 		m := &lockstepv1.ListLocks{Prefix: prefix, Consistency: options.consistency(), Limit: options.page, After: last.GetPath()}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}
 		l, err := readOwn(ctx, one, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
@@ -221,8 +230,8 @@ func (c *Client) ListLocks(ctx context.Context, prefix string, opts ...ReadOptio
 	return listByPath(ctx, source, origin.lockInfo, fetch)
 }
 
-// ListSessions lists the sessions of the client's own cluster, ordered by ID; see [Client.Clusters]. Otherwise it is like ListLocks.
-func (c *Client) ListSessions(ctx context.Context, opts ...ReadOption) *List[SessionInfo] {
+// ListSessions lists the cluster's sessions, ordered by ID. Otherwise it is like ListLocks.
+func (c *Cluster) ListSessions(ctx context.Context, opts ...ReadOption) *List[SessionInfo] {
 	options := readOptionsOf(opts)
 	convert := func(m *lockstepv1.SessionInfo) SessionInfo { return c.origin().sessionInfo(m) }
 	return paged(convert, func(last *lockstepv1.SessionInfo) (page[*lockstepv1.SessionInfo], error) {
@@ -238,9 +247,18 @@ func (c *Client) ListSessions(ctx context.Context, opts ...ReadOption) *List[Ses
 // ListWaiters lists the waiters at and below prefix, ordered by path and waiter. A request for several locks
 // is listed at each of them. Otherwise it is like ListLocks.
 func (c *Client) ListWaiters(ctx context.Context, prefix string, opts ...ReadOption) *List[WaiterInfo] {
+	return listWaiters(ctx, c, prefix, opts)
+}
+
+// ListWaiters is like [Client.ListWaiters], but lists only the waiters of this cluster.
+func (c *Cluster) ListWaiters(ctx context.Context, prefix string, opts ...ReadOption) *List[WaiterInfo] {
+	return listWaiters(ctx, c, prefix, opts)
+}
+
+func listWaiters(ctx context.Context, t Target, prefix string, opts []ReadOption) *List[WaiterInfo] {
 	options := readOptionsOf(opts)
-	source := gathering[page[*lockstepv1.Waiter]]{client: c, op: "list waiters", prefix: prefix, options: options}
-	fetch := func(ctx context.Context, one *Client, last *lockstepv1.Waiter) (page[*lockstepv1.Waiter], error) {
+	source := gathering[page[*lockstepv1.Waiter]]{target: t, op: "list waiters", prefix: prefix, options: options}
+	fetch := func(ctx context.Context, one *Cluster, last *lockstepv1.Waiter) (page[*lockstepv1.Waiter], error) {
 		m := &lockstepv1.ListWaiters{
 			Prefix: prefix, Consistency: options.consistency(), Limit: options.page, AfterPath: last.GetPath(), AfterWaiter: last.GetWaiter(),
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/internal/backend"
 )
 
 const (
@@ -35,45 +36,74 @@ type routed struct {
 	redirected bool
 }
 
-// routing reports whether the client sends requests to other clusters than its own.
-func (c *Client) routing() bool { return c.router != nil && c != c.one }
+// Target is where packages admin and inspect send requests: a [*Client], which follows each path to
+// its cluster, or a single [*Cluster].
+type Target interface {
+	backend.Provider[internalAPI]
 
-// owner returns the client to which the table sends a path.
-func (c *Client) owner(path string) (*Client, error) {
-	if !c.routing() {
-		return c.one, nil
-	}
+	// homeCluster returns the cluster for requests without a path.
+	homeCluster() *Cluster
+	// owner returns the cluster that gets the next attempt for a path.
+	owner(path string) (*Cluster, error)
+	// attempt calls try, which sends a request to a cluster.
+	attempt(ctx context.Context, one *Cluster, q routed, try func(context.Context) error) error
+	// follow reports whether an attempt failed because of a move, and should be retried.
+	follow(ctx context.Context, one *Cluster, path string, err error) bool
+}
+
+var (
+	_ Target = (*Client)(nil)
+	_ Target = (*Cluster)(nil)
+)
+
+func (c *Cluster) homeCluster() *Cluster { return c }
+
+func (c *Cluster) owner(string) (*Cluster, error) { return c, nil }
+
+func (*Cluster) attempt(ctx context.Context, _ *Cluster, _ routed, try func(context.Context) error) error {
+	return try(ctx)
+}
+
+// follow retries only while a move is in progress, because the move may still be canceled.
+func (c *Cluster) follow(_ context.Context, _ *Cluster, _ string, err error) bool {
+	e, is := errors.AsType[*Error](err)
+	return is && e.Reason == ReasonMoving && !c.standalone
+}
+
+func (c *Client) homeCluster() *Cluster { return c.home }
+
+func (c *Client) owner(path string) (*Cluster, error) {
 	return c.router.client(c.router.routes().Find(path).Cluster)
 }
 
-// route calls try with the client of the path's owner and the rest of the wait, until a cluster decides the request. A client that is
-// bound to one cluster only waits for the end of a move.
-func (c *Client) route(ctx context.Context, q routed, try func(ctx context.Context, one *Client, wait time.Duration) error) error {
-	q.began = c.mono().Now()
+// route calls try with the path's owner and the remaining wait, until a cluster decides the request.
+func route(ctx context.Context, t Target, q routed, try func(ctx context.Context, one *Cluster, wait time.Duration) error) error {
+	home := t.homeCluster()
+	q.began = home.mono().Now()
 	var last *Error
-	for wait := q.wait; ; wait = q.remaining(c) {
-		one, err := c.owner(q.path)
+	for wait := q.wait; ; wait = q.remaining(home) {
+		one, err := t.owner(q.path)
 		if err != nil {
 			return withOp(q.op, q.path, err)
 		}
-		err = c.attempt(ctx, one, q, func(ctx context.Context) error { return try(ctx, one, wait) })
+		err = t.attempt(ctx, one, q, func(ctx context.Context) error { return try(ctx, one, wait) })
 		cutShort := ctx.Err() != nil && errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrOutcomeUnknown)
 		if cutShort && last != nil && last.Reason == ReasonMoving {
 			return q.unserved(ctx, last) // the time went into the earlier attempts
 		}
-		if !c.follow(ctx, one, q.path, err) {
+		if !t.follow(ctx, one, q.path, err) {
 			return one.blame(err)
 		}
 		last, _ = errors.AsType[*Error](one.blame(err))
-		if err := q.pause(ctx, c, one.blame(err)); err != nil {
+		if err := q.pause(ctx, home, one.blame(err)); err != nil {
 			return err
 		}
 	}
 }
 
 // attempt calls try. It returns errRerouted if the cluster is silent, and the path turns out to be elsewhere.
-func (c *Client) attempt(ctx context.Context, one *Client, q routed, try func(context.Context) error) error {
-	if !c.routing() || !c.router.active() {
+func (c *Client) attempt(ctx context.Context, one *Cluster, q routed, try func(context.Context) error) error {
+	if !c.router.active() {
 		return try(ctx)
 	}
 	r, path := c.router, q.path
@@ -97,7 +127,7 @@ func (c *Client) attempt(ctx context.Context, one *Client, q routed, try func(co
 }
 
 // awaitConnection returns nil once the cluster has answered. Until then, a request that was not sent can still go elsewhere.
-func (c *Client) awaitConnection(ctx context.Context, q routed) error {
+func (c *Cluster) awaitConnection(ctx context.Context, q routed) error {
 	if err := c.links[0].breaker.refuse(ctx, q.op, q.path, q.wait); err != nil && q.op == "acquire" {
 		return err
 	}
@@ -108,17 +138,17 @@ func (c *Client) awaitConnection(ctx context.Context, q routed) error {
 }
 
 // follow reports whether an attempt has failed because of the routes and can be repeated. If so, it brings the table up to date.
-func (c *Client) follow(ctx context.Context, one *Client, path string, err error) bool {
+func (c *Client) follow(ctx context.Context, one *Cluster, path string, err error) bool {
 	refusal, is := errors.AsType[*Error](err)
 	switch r := c.router; {
-	case !is || r == nil:
+	case !is:
 		return false
 	case refusal.Reason == ReasonMoving:
-		if refusal.Limit == unconfirmed && c.routing() {
+		if refusal.Limit == unconfirmed {
 			r.suspect(one)
 		}
 		return true
-	case refusal.Reason == ReasonMoved && c.routing():
+	case refusal.Reason == ReasonMoved:
 		outdated := func() bool { return r.leadsTo(one, path) }
 		if outdated() {
 			r.refresh(ctx, one, outdated)
@@ -132,7 +162,7 @@ func (c *Client) follow(ctx context.Context, one *Client, path string, err error
 }
 
 // remaining returns the rest of the wait. A wait never turns into a try, which would fail with another error.
-func (q *routed) remaining(c *Client) time.Duration {
+func (q *routed) remaining(c *Cluster) time.Duration {
 	if q.wait <= 0 {
 		return q.wait
 	}
@@ -140,7 +170,7 @@ func (q *routed) remaining(c *Client) time.Duration {
 }
 
 // pause waits before the next attempt. It returns an error if the time of the request is over. why is the *Error of the last one.
-func (q *routed) pause(ctx context.Context, c *Client, why error) error {
+func (q *routed) pause(ctx context.Context, c *Cluster, why error) error {
 	refusal, _ := errors.AsType[*Error](why)
 	if refusal.Reason == ReasonMoved && !q.redirected {
 		q.redirected = true
@@ -188,25 +218,25 @@ func (q *routed) unserved(ctx context.Context, last *Error) error {
 }
 
 // blame adds the name of the cluster to an error that says that it has not served a request.
-func (c *Client) blame(err error) error {
+func (c *Cluster) blame(err error) error {
 	e, is := errors.AsType[*Error](err)
-	if !is || !c.Federated() || !errors.Is(e, ErrUnavailable) && !errors.Is(e, ErrOutcomeUnknown) {
+	if !is || !c.federated.Load() || !errors.Is(e, ErrUnavailable) && !errors.Is(e, ErrOutcomeUnknown) {
 		return err
 	}
 	named := *e
-	named.Cluster = c.Cluster()
+	named.Cluster = c.Name()
 	return &named
 }
 
-// route is Client.route for a request of an explicit session, which cannot follow its path.
+// route sends a request of an explicit session, which cannot follow its path.
 func (s *Session) route(ctx context.Context, q routed, try func(wait time.Duration) error) error {
-	err := s.client.route(ctx, q, func(_ context.Context, _ *Client, wait time.Duration) error { return try(wait) })
+	err := route(ctx, s.client, q, func(_ context.Context, _ *Cluster, wait time.Duration) error { return try(wait) })
 	e, is := errors.AsType[*Error](err)
-	if !is || e.Reason != ReasonMoved || s.client.router == nil {
+	if !is || e.Reason != ReasonMoved || s.client.standalone {
 		return err
 	}
 	advised := *e
 	advised.Detail = fmt.Sprintf("cluster %s owns it, and this session belongs to %s: "+
-		"open a session on the client that Client.For returns, or use Client.Do, which follows moves", e.Limit, s.client.Cluster())
+		"open a session on the cluster that Client.For returns, or use Client.Do, which follows moves", e.Limit, s.client.Name())
 	return &advised
 }

@@ -127,7 +127,7 @@ func (f *federated) sync(home string) {
 }
 
 // watch returns a function that waits a little, and then describes the values, listings and gaps that a watch has yielded since.
-func (f *federated) watch(c *client.Client, prefix string, opts ...client.WatchOption) func() []string {
+func (f *federated) watch(c clientOrCluster, prefix string, opts ...client.WatchOption) func() []string {
 	lines := make(chan string, 1000)
 	go func() {
 		for e, err := range c.Watch(f.t.Context(), prefix, opts...) {

@@ -11,9 +11,10 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/federation"
+	"lockstep/client/inspect"
 )
 
-func (f *federated) list(c *client.Client, prefix string) []string {
+func (f *federated) list(c clientOrCluster, prefix string) []string {
 	f.t.Helper()
 	locks, err := c.ListLocks(f.t.Context(), prefix).Collect()
 	require.NoError(f.t, err)
@@ -58,20 +59,20 @@ func TestRouting_SearchesAndWaitGraphsAreMerged(t *testing.T) {
 			inBackground(t.Context(), func(ctx context.Context) error { return c.Do(ctx, path, nothing) })
 			f.sleep(time.Second)
 		}
-		for _, order := range []client.LockOrder{client.LocksByAge, client.LocksByWait, client.LocksByWaiters} {
-			found, err := c.SearchLocks(t.Context(), client.LockSearch{Order: order, Skip: 1, Limit: 2})
+		for _, order := range []inspect.LockOrder{inspect.LocksByAge, inspect.LocksByWait, inspect.LocksByWaiters} {
+			found, err := inspect.New(c).SearchLocks(t.Context(), inspect.LockSearch{Order: order, Skip: 1, Limit: 2})
 			require.NoError(t, err)
 			require.Equal(t, []string{"/z/1@a", "/orders/1@b"}, placesOf(found.Locks))
 			require.EqualValues(t, 4, found.Total)
 			require.True(t, found.Read.More)
 			require.Equal(t, "b1", found.Read.Of("b").Node)
 		}
-		found, err := c.SearchLocks(t.Context(), client.LockSearch{After: "/orders/1"})
+		found, err := inspect.New(c).SearchLocks(t.Context(), inspect.LockSearch{After: "/orders/1"})
 		require.NoError(t, err)
 		require.Equal(t, []string{"/orders/2@b", "/z/1@a"}, placesOf(found.Locks))
 		require.False(t, found.Read.More)
 
-		graph, err := c.WaitGraph(t.Context(), "/", 2)
+		graph, err := inspect.New(c).WaitGraph(t.Context(), "/", 2)
 		require.NoError(t, err)
 		require.EqualValues(t, 4, graph.TotalRoots)
 		require.Len(t, graph.Roots, 2)
@@ -121,7 +122,7 @@ func TestRouting_WatchCoversAllSlots(t *testing.T) {
 func TestRouting_PositionsNameTheirCluster(t *testing.T) {
 	inFederation(t, func(t *testing.T, f *federated) {
 		c := f.open("a")
-		x, err := c.Explain(t.Context(), "/orders/1", 1)
+		x, err := inspect.New(c).Explain(t.Context(), "/orders/1", 1)
 		require.NoError(t, err)
 		at, err := client.ParsePosition(x.Read.Position.String())
 		require.NoError(t, err)

@@ -14,6 +14,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/client/federation"
+	"lockstep/client/inspect"
 	"lockstep/engine/routes"
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
@@ -35,12 +36,14 @@ func routedCalls(ctx context.Context, path string) map[string]func(*client.Clien
 		"lease":   func(c *client.Client) error { return lease(c, "") },
 		"set":     func(c *client.Client) error { return errOf(c.SetValue(ctx, path, []byte("v"))) },
 		"value":   func(c *client.Client) error { return errOf(c.Value(ctx, path)) },
-		"explain": func(c *client.Client) error { return errOf(c.Explain(ctx, path, 1)) },
+		"explain": func(c *client.Client) error { return errOf(inspect.New(c).Explain(ctx, path, 1)) },
 		"locks":   func(c *client.Client) error { return errOf(c.ListLocks(ctx, path).Collect()) },
 		"waiters": func(c *client.Client) error { return errOf(c.ListWaiters(ctx, path).Collect()) },
-		"search":  func(c *client.Client) error { return errOf(c.SearchLocks(ctx, client.LockSearch{Prefix: path})) },
-		"graph":   func(c *client.Client) error { return errOf(c.WaitGraph(ctx, path, 0)) },
-		"for":     func(c *client.Client) error { return errOf(c.For(ctx, path)) },
+		"search": func(c *client.Client) error {
+			return errOf(inspect.New(c).SearchLocks(ctx, inspect.LockSearch{Prefix: path}))
+		},
+		"graph": func(c *client.Client) error { return errOf(inspect.New(c).WaitGraph(ctx, path, 0)) },
+		"for":   func(c *client.Client) error { return errOf(c.For(ctx, path)) },
 		"update": func(c *client.Client) error {
 			return errOf(c.UpdateValue(ctx, path, func(old []byte) ([]byte, error) { return append(old, 'v'), nil }))
 		},
@@ -257,10 +260,9 @@ func TestRouting_ExplicitSessionStaysWithItsCluster(t *testing.T) {
 		c, ctx := f.open("a"), t.Context()
 		owner, err := c.For(ctx, "/orders/1")
 		require.NoError(t, err)
-		require.NoError(t, owner.Close())
 		s, err := f.open("c").TakeOver(ctx, session(t, owner).Credential())
 		require.NoError(t, err)
-		require.Equal(t, "b", s.Client().Cluster())
+		require.Equal(t, "b", s.Cluster().Name())
 
 		f.Move(t, "/orders", "c")
 		err = s.Do(ctx, "/orders/1", nothing)

@@ -18,19 +18,33 @@ import (
 // router has a client's table of routes, and its connections to the other clusters of a federation. The table is only a hint: a
 // cluster refuses the paths that it does not own. Without a federation, the router stays empty.
 //
-// Lock order: router.mu before watchHub.mu and Client.mu.
+// Lock order: router.mu before watchHub.mu and Cluster.mu.
 type router struct {
 	// home is the cluster that the client was opened for.
-	home *Client
+	home *Cluster
 	// table is nil until a cluster has sent one. Then learned is closed. It changes only under mu.
 	table   atomic.Pointer[routes.Table]
 	learned chan struct{}
 
 	mu     sync.Mutex
-	others map[string]*Client
+	others map[string]*Cluster
 	// pending has a *pendingRequest for each routed request and watch that runs.
 	pending list.List
 	closed  bool
+}
+
+// attach makes a cluster that has not started yet part of the router's Client.
+func (r *router) attach(c *Cluster) {
+	c.standalone = false
+	c.reportHealth = func(unresponsive bool) { r.sweep(c, unresponsive) }
+	c.sameClient = r.uses
+}
+
+// uses reports whether c is one of the router's open clusters.
+func (r *router) uses(c *Cluster) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.inUseLocked(c.Name()) == c
 }
 
 // routes returns the routes of the table, which are empty if there is none.
@@ -53,21 +67,21 @@ func (r *router) clusters() routes.Clusters {
 func (r *router) active() bool {
 	select {
 	case <-r.home.links[0].ready:
-		return r.home.Federated()
+		return r.home.federated.Load()
 	default:
 		return r.home.deps.Clusters != nil && r.home.cfg.Cluster != ""
 	}
 }
 
 // leadsTo reports whether the table sends any path at or below a prefix to a cluster.
-func (r *router) leadsTo(one *Client, prefix string) bool {
+func (r *router) leadsTo(one *Cluster, prefix string) bool {
 	all := r.routes()
-	return len(all) == 0 || len(all.Below(prefix).OwnedBy(one.Cluster())) > 0
+	return len(all) == 0 || len(all.Below(prefix).OwnedBy(one.Name())) > 0
 }
 
-// client returns the client of a cluster, which connects in the background on first use. The empty name stands for the home cluster.
-func (r *router) client(name string) (*Client, error) {
-	if name == "" || name == r.home.Cluster() {
+// client returns a cluster, which connects in the background on first use. The empty name stands for the home cluster.
+func (r *router) client(name string) (*Cluster, error) {
+	if name == "" || name == r.home.Name() {
 		return r.home, nil
 	}
 	r.mu.Lock()
@@ -85,27 +99,27 @@ func (r *router) client(name string) (*Client, error) {
 	if err != nil {
 		return nil, &Error{Cluster: name, Err: ErrUnavailable, Detail: "it cannot be dialed: " + unprefixed(err)}
 	}
-	c.router = r
+	r.attach(c)
 	c.lastOwner = r.home.lastOwner
 	c.federation = r.table.Load().Federation
 	c.federated.Store(true)
 	c.health.epoch = entry.Epoch
 	c.start()
 	if r.others == nil {
-		r.others = map[string]*Client{}
+		r.others = map[string]*Cluster{}
 	}
-	r.others[name] = c.one
-	return c.one, nil
+	r.others[name] = c
+	return c, nil
 }
 
 func errUnknownCluster(name string) error {
 	return &Error{Err: ErrInvalid, Reason: ReasonWrongCluster, Detail: fmt.Sprintf("this client knows no cluster %q", name)}
 }
 
-// clients returns the clients of some clusters, or that of the home cluster if there are no names.
-func (r *router) clients(names []string) (all []*Client, err error) {
+// clients returns the named clusters, or the home cluster if there are no names.
+func (r *router) clients(names []string) (all []*Cluster, err error) {
 	if len(names) == 0 {
-		return []*Client{r.home}, nil
+		return []*Cluster{r.home}, nil
 	}
 	for _, name := range names {
 		one, err := r.client(name)
@@ -117,9 +131,9 @@ func (r *router) clients(names []string) (all []*Client, err error) {
 	return all, nil
 }
 
-// inUseLocked returns the client of a cluster, or nil if there is none yet.
-func (r *router) inUseLocked(name string) *Client {
-	if name == r.home.Cluster() {
+// inUseLocked returns a cluster, or nil if there is none yet.
+func (r *router) inUseLocked(name string) *Cluster {
+	if name == r.home.Name() {
 		return r.home
 	}
 	return r.others[name]
@@ -131,7 +145,7 @@ func (r *router) learn(table *routes.Table, prefer bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old, next := r.table.Load(), *table
-	switch _, listsHome := table.Clusters.Find(r.home.Cluster()); {
+	switch _, listsHome := table.Clusters.Find(r.home.Name()); {
 	case old == nil && !listsHome, old != nil && old.Federation != table.Federation:
 		return // the configuration also names unrelated clusters
 	case old == nil:
@@ -155,7 +169,7 @@ func (r *router) learn(table *routes.Table, prefer bool) {
 
 // refresh replaces the table by that of a cluster, if that is still needed when it is the caller's turn. So all requests that one
 // move redirects share one read.
-func (r *router) refresh(ctx context.Context, from *Client, needed func() bool) {
+func (r *router) refresh(ctx context.Context, from *Cluster, needed func() bool) {
 	ctx, cancel := from.withTimeout(ctx, from.cfg.DialTimeout)
 	defer cancel()
 	select {
@@ -174,7 +188,7 @@ func (r *router) refresh(ctx context.Context, from *Client, needed func() bool) 
 }
 
 // lacksTable reports whether there is a federation whose table is unknown.
-func (r *router) lacksTable() bool { return r.home.Federated() && r.table.Load() == nil }
+func (r *router) lacksTable() bool { return r.home.federated.Load() && r.table.Load() == nil }
 
 // goLocked runs work in the background, unless the client is closed.
 func (r *router) goLocked(work func()) {
@@ -183,7 +197,7 @@ func (r *router) goLocked(work func()) {
 	}
 }
 
-// close closes the clients of all clusters. One that is down does not delay the others.
+// close closes all clusters. One that is down does not delay the others.
 func (r *router) close() {
 	var closing sync.WaitGroup
 	r.mu.Lock()
@@ -196,8 +210,8 @@ func (r *router) close() {
 	closing.Wait()
 }
 
-// readTable returns the table of the client's own cluster, or nil if it has none. It needs no quorum.
-func (c *Client) readTable(ctx context.Context) (*routes.Table, error) {
+// readTable returns the table of the cluster, or nil if it has none. It needs no quorum.
+func (c *Cluster) readTable(ctx context.Context) (*routes.Table, error) {
 	q := newQuery("get routes", "")
 	q.stale = true
 	m := &lockstepv1.GetRoutes{Consistency: readOptions{stale: new(AnyAge)}.consistency()}
@@ -209,8 +223,8 @@ func (c *Client) readTable(ctx context.Context) (*routes.Table, error) {
 	return c.parseTable(answer.GetTable())
 }
 
-// parseTable translates a table from the client's own cluster. The message may be nil.
-func (c *Client) parseTable(m *lockstepv1.RouteTable) (*routes.Table, error) {
+// parseTable translates a table from the cluster. The message may be nil.
+func (c *Cluster) parseTable(m *lockstepv1.RouteTable) (*routes.Table, error) {
 	table := routeTable(m)
 	if table == nil {
 		return nil, nil

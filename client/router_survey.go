@@ -37,7 +37,7 @@ type clusterHealth struct {
 
 // pendingRequest is a request or a watch that waits for one cluster.
 type pendingRequest struct {
-	at *Client
+	at *Cluster
 	// needed reports whether the table still leads it there. Otherwise interrupt may be called, also more than once.
 	needed    func() bool
 	interrupt func()
@@ -57,7 +57,7 @@ func (r *router) track(p *pendingRequest) (done func()) {
 }
 
 // sweep is called periodically for each cluster in use.
-func (r *router) sweep(one *Client, silent bool) {
+func (r *router) sweep(one *Cluster, silent bool) {
 	if !r.active() {
 		return
 	}
@@ -80,14 +80,14 @@ func (r *router) sweep(one *Client, silent bool) {
 }
 
 // suspect looks for a way around a cluster that answers, but neither serves a path nor knows who does.
-func (r *router) suspect(one *Client) {
+func (r *router) suspect(one *Cluster) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.beginSurveyLocked(one, func() { r.survey(one) })
 }
 
 // suspectLocked interrupts the requests that need not wait for a silent cluster, and asks for news on behalf of the rest.
-func (r *router) suspectLocked(one *Client) {
+func (r *router) suspectLocked(one *Cluster) {
 	for e := r.pending.Front(); e != nil; e = e.Next() {
 		switch p := e.Value.(*pendingRequest); {
 		case p.at != one:
@@ -97,7 +97,7 @@ func (r *router) suspectLocked(one *Client) {
 			p.interrupt()
 		}
 	}
-	switch name := one.Cluster(); {
+	switch name := one.Name(); {
 	case r.isRemoved(one) && r.others[name] == one && !r.closed:
 		delete(r.others, name)
 		r.goLocked(one.close)
@@ -107,13 +107,13 @@ func (r *router) suspectLocked(one *Client) {
 }
 
 // isRemoved reports whether a cluster has left the federation, and no route leads to it.
-func (r *router) isRemoved(one *Client) bool {
-	entry, _ := r.clusters().Find(one.Cluster())
+func (r *router) isRemoved(one *Cluster) bool {
+	entry, _ := r.clusters().Find(one.Name())
 	return entry.State() == routes.Removed && !r.leadsTo(one, routes.Root)
 }
 
 // beginSurveyLocked runs survey in the background, unless it is too early for another one.
-func (r *router) beginSurveyLocked(one *Client, survey func()) {
+func (r *router) beginSurveyLocked(one *Cluster, survey func()) {
 	h := &one.health
 	if h.surveying || one.mono().Now().Before(h.surveyAt) {
 		return
@@ -130,12 +130,12 @@ func (r *router) beginSurveyLocked(one *Client, survey func()) {
 }
 
 // survey asks other clusters for their tables, and adopts one that has later routes for paths of the suspect.
-func (r *router) survey(suspect *Client) {
+func (r *router) survey(suspect *Cluster) {
 	var asking sync.WaitGroup
-	for _, name := range r.chooseSurveyed(suspect.Cluster()) {
+	for _, name := range r.chooseSurveyed(suspect.Name()) {
 		asking.Go(func() {
 			if table := r.tableOf(name); table != nil {
-				r.learn(table, supersedes(table.Routes, r.routes(), suspect.Cluster()))
+				r.learn(table, supersedes(table.Routes, r.routes(), suspect.Name()))
 			}
 		})
 	}
@@ -179,21 +179,21 @@ func (r *router) tableOf(name string) *routes.Table {
 	return table
 }
 
-// visit reads a cluster's table with a new client, which accepts any ID and epoch. It returns that client closed. The table is nil
+// visit reads a cluster's table over a new connection, which accepts any ID and epoch, and is returned closed. The table is nil
 // after a failure.
-func (r *router) visit(ctx context.Context, name string) (*routes.Table, *Client) {
+func (r *router) visit(ctx context.Context, name string) (*routes.Table, *Cluster) {
 	entry, _ := r.clusters().Find(name)
 	visitor, err := r.home.dialCluster(name, entry.Addresses)
 	if err != nil {
 		return nil, nil
 	}
-	defer visitor.Close()
+	defer visitor.close()
 	table, _ := visitor.readTable(ctx)
 	return table, visitor
 }
 
 // noteEpoch records that the client of a cluster accepts the nodes that have sent this table.
-func (r *router) noteEpoch(one *Client, table *routes.Table) {
+func (r *router) noteEpoch(one *Cluster, table *routes.Table) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	one.health.epoch = max(one.health.epoch, table.Self().Epoch)
@@ -201,8 +201,8 @@ func (r *router) noteEpoch(one *Client, table *routes.Table) {
 
 // followEpoch lets a client accept a cluster that was formed again with empty disks. Its nodes alone cannot prove that they are not
 // strangers of the same name, so they must have the epoch that the federation knows.
-func (r *router) followEpoch(one *Client) {
-	entry, _ := r.clusters().Find(one.Cluster())
+func (r *router) followEpoch(one *Cluster) {
+	entry, _ := r.clusters().Find(one.Name())
 	r.mu.Lock()
 	known := entry.Epoch <= one.health.epoch
 	r.mu.Unlock()
@@ -223,7 +223,7 @@ func (r *router) followEpoch(one *Client) {
 
 // replaceCluster makes the client expect another cluster ID. Sessions and positions of the old cluster end first, because the new one
 // uses their numbers again.
-func (c *Client) replaceCluster(id string, epoch uint64) {
+func (c *Cluster) replaceCluster(id string, epoch uint64) {
 	if old := c.hello().GetClusterId(); old == "" || old == id {
 		return
 	}
@@ -235,8 +235,8 @@ func (c *Client) replaceCluster(id string, epoch uint64) {
 	c.leader, c.members, c.led = nil, nil, nil
 }
 
-// awaitsCluster reports whether sessions or calls wait for the client's own cluster. Some have no caller, such as the breaker's probe.
-func (c *Client) awaitsCluster() bool {
+// awaitsCluster reports whether sessions or calls wait for the cluster. Some have no caller, such as the breaker's probe.
+func (c *Cluster) awaitsCluster() bool {
 	return slices.ContainsFunc(c.links, func(l *link) bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -244,8 +244,8 @@ func (c *Client) awaitsCluster() bool {
 	})
 }
 
-// connected reports whether the client has a connection to its own cluster.
-func (c *Client) connected() bool {
+// connected reports whether the client has a connection to the cluster.
+func (c *Cluster) connected() bool {
 	l := c.links[0]
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -108,11 +108,20 @@ type Rules struct {
 // ListRules lists all rules that were set. With a path, it lists the rules that apply there. It returns the same errors
 // as ListLocks.
 func (c *Client) ListRules(ctx context.Context, path string, opts ...ReadOption) *List[Rules] {
+	return listRules(ctx, c, path, opts)
+}
+
+// ListRules is like [Client.ListRules], but lists only the rules of this cluster.
+func (c *Cluster) ListRules(ctx context.Context, path string, opts ...ReadOption) *List[Rules] {
+	return listRules(ctx, c, path, opts)
+}
+
+func listRules(ctx context.Context, t Target, path string, opts []ReadOption) *List[Rules] {
 	options := readOptionsOf(opts)
 	return paged(rulesInfo, func(*lockstepv1.Rules) (page[*lockstepv1.Rules], error) {
 		m := &lockstepv1.ListRules{Path: path, Consistency: options.consistency()}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRules{ListRules: m}}
-		l, from, err := readAtOwner(ctx, c, "list rules", path, options, frame, (*lockstepv1.NodeFrame).GetRuleList)
+		l, from, err := readAtOwner(ctx, t, "list rules", path, options, frame, (*lockstepv1.NodeFrame).GetRuleList)
 		return page[*lockstepv1.Rules]{items: l.GetRules(), read: l.GetInfo(), origin: from.origin()}, err
 	})
 }

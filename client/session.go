@@ -15,7 +15,7 @@ import (
 
 // Session holds locks for as long as its background heartbeats reach the service. It is safe for concurrent use.
 type Session struct {
-	client *Client
+	client *Cluster
 	link   *link
 	id     SessionID
 	epoch  uint64

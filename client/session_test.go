@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/internal/backend"
 	"lockstep/internal/point"
 	"lockstep/transport/simnet"
 )
@@ -278,7 +279,7 @@ func TestNewEpochEndsEverySession(t *testing.T) {
 		err := (<-waiting).err
 		require.ErrorIs(t, err, ErrSessionExpired)
 		require.ErrorIs(t, err, ReasonNewEpoch)
-		assert.EqualValues(t, 8, c.Epoch())
+		assert.EqualValues(t, 8, c.Home().Epoch())
 		acquired(t, c.session(t).Lock("/a"))
 	})
 }
@@ -373,7 +374,7 @@ func TestClosedClient(t *testing.T) {
 		assert.ErrorIs(t, session.End(t.Context()), ReasonClosed)
 		_, err := c.NewSession(t.Context())
 		require.ErrorIs(t, err, ReasonClosed)
-		_, err = c.AdminBackend().Status(t.Context(), "")
+		_, err = backend.Of(c).Status(t.Context(), "")
 		require.ErrorIs(t, err, ReasonClosed)
 		for _, err := range c.Watch(t.Context(), "/") {
 			require.ErrorIs(t, err, ReasonClosed)

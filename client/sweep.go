@@ -100,8 +100,8 @@ func (l *link) sweep(last sweepMode) sweepMode {
 		}
 	}
 	silent := n != nil && l.silent(n)
-	if r := l.client.router; r != nil && l.index == 0 {
-		r.sweep(l.client, stuck || silent)
+	if !l.client.standalone && l.index == 0 {
+		l.client.reportHealth(stuck || silent)
 	}
 	if n == nil {
 		return sweepIdle

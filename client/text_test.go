@@ -17,7 +17,7 @@ func TestTextThatCannotBeSent(t *testing.T) {
 		c := s.connect(t, "c")
 		session := c.session(t)
 		held := acquired(t, session.Lock("/a"))
-		began := c.mono().Now()
+		began := c.home.mono().Now()
 		for name, text := range map[string]string{"not UTF-8": "/caf\xe9", "too long": "/" + strings.Repeat("a", maxStringBytes)} {
 			_, err := c.NewSession(t.Context(), WithLabel(text))
 			calls := map[string]error{"label": err}
@@ -26,7 +26,6 @@ func TestTextThatCannotBeSent(t *testing.T) {
 			_, calls["set value"] = session.SetValue(t.Context(), text, nil)
 			_, calls["value"] = c.Value(t.Context(), text)
 			_, calls["list"] = c.ListLocks(t.Context(), text).Collect()
-			_, calls["explain"] = c.Explain(t.Context(), text, 1)
 			for _, err := range c.Watch(t.Context(), text) {
 				calls["watch"] = err
 			}
@@ -34,7 +33,7 @@ func TestTextThatCannotBeSent(t *testing.T) {
 				require.ErrorIs(t, err, ErrInvalid, "%s %s", call, name)
 			}
 		}
-		assert.Less(t, c.mono().Since(began), time.Second)
+		assert.Less(t, c.home.mono().Since(began), time.Second)
 		assert.True(t, held.Held())
 		require.NoError(t, held.Release(context.Background()))
 	})

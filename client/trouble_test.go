@@ -256,7 +256,7 @@ func TestNonsenseAnswers(t *testing.T) {
 		for _, err := range c.ListLocks(t.Context(), "/").All() {
 			require.ErrorIs(t, err, ReasonVersion)
 		}
-		for _, err := range c.ListSessions(t.Context()).All() {
+		for _, err := range c.Home().ListSessions(t.Context()).All() {
 			require.ErrorIs(t, err, ReasonVersion)
 		}
 		_, err = c.TakeOver(t.Context(), session.Credential())

@@ -36,7 +36,7 @@ func (c *Client) UpdateValue(ctx context.Context, path string, update func(old [
 		case err == nil:
 			return Value{Data: data, Version: version}, nil
 		case errors.Is(err, ReasonValueChanged):
-			c.pause(ctx, tries) // the next read reports the end of ctx
+			c.home.pause(ctx, tries) // the next read reports the end of ctx
 		case errors.Is(err, ErrHeld) && grant == nil:
 			grant, err = c.Acquire(ctx, path)
 			if err != nil {

@@ -28,12 +28,47 @@ import (
 // In a federation, the events of several clusters are merged, in order for each lock. Such a watch cannot begin at a position, and its
 // listings wait for all clusters; WatchConfirm names a silent one. When paths move, Watch yields a *CompactedError.
 func (c *Client) Watch(ctx context.Context, prefix string, opts ...WatchOption) iter.Seq2[Event, error] {
+	options := watchOptionsOf(prefix, opts)
+	return watchEvents(ctx, func() watchStream {
+		return &routedWatch{client: c, prefix: prefix, options: options, source: c.startWatch(prefix, options, nil)}
+	})
+}
+
+// Watch is like [Client.Watch], but yields only the events of this cluster. It ends with
+// [ReasonMoved] when a watched path moves.
+func (c *Cluster) Watch(ctx context.Context, prefix string, opts ...WatchOption) iter.Seq2[Event, error] {
+	options := watchOptionsOf(prefix, opts)
+	return watchEvents(ctx, func() watchStream {
+		if options.after != nil && !c.hasPosition(*options.after, routes.Route{}) {
+			return c.reader.watches.add(prefix, watchOptions{wrong: options.wrong, failure: errForeignPosition})
+		}
+		return c.reader.watches.add(prefix, options)
+	})
+}
+
+var errForeignPosition = &Error{
+	Err: ErrInvalid, Reason: ReasonMoved, Detail: "the position belongs to another cluster: begin with a listing",
+}
+
+func watchOptionsOf(prefix string, opts []WatchOption) watchOptions {
 	options := watchOptions{wrong: checkString("the prefix", prefix)}
 	for _, o := range opts {
 		o(&options)
 	}
+	return options
+}
+
+// watchStream is a running watch.
+type watchStream interface {
+	// next waits for the next item. It returns false if ctx ends first.
+	next(ctx context.Context) (watchItem, bool)
+	stop()
+}
+
+// watchEvents returns an iterator that starts a new watch for each loop.
+func watchEvents(ctx context.Context, start func() watchStream) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		w := &routedWatch{client: c, prefix: prefix, options: options, source: c.startWatch(prefix, options, nil)}
+		w := start()
 		defer w.stop()
 		for {
 			item, ok := w.next(ctx)
@@ -65,7 +100,7 @@ type watch struct {
 	confirmTimer    clockwork.Timer
 	confirmInterval time.Duration
 	// expects reports whether a cluster with this table has the paths that the router wants from it. untrack tells the router of the
-	// end. Both are nil for a watch that is bound to its cluster.
+	// end. Both are nil for Cluster.Watch.
 	expects func(*routes.Table) bool
 	untrack func()
 

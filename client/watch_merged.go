@@ -13,7 +13,7 @@ import (
 
 // mergedWatch joins the watches of one prefix in several clusters. Each lock belongs to one of them, so its events stay in order.
 type mergedWatch struct {
-	client *Client
+	client *Cluster
 	parts  []*watchPart
 	// changed is shared by all parts, and turn is the one to look at next.
 	changed chan struct{}
@@ -49,7 +49,7 @@ type confirmRound struct {
 	numbers []uint64
 }
 
-func mergeWatches(clients []*Client, o watchOptions, start func(*Client, watchOptions) *watch) *mergedWatch {
+func mergeWatches(clients []*Cluster, o watchOptions, start func(*Cluster, watchOptions) *watch) *mergedWatch {
 	m := &mergedWatch{client: clients[0], changed: make(chan struct{}, 1), confirmInterval: o.confirm}
 	if o.listing {
 		m.listing = &Event{Kind: EventListing}
@@ -163,7 +163,7 @@ func (m *mergedWatch) confirmOrReport() {
 	}
 	for i, p := range m.parts {
 		if p.proof.Number < m.rounds[0].numbers[i] && !m.heldBack(p) {
-			m.ready = append(m.ready, watchItem{event: Event{Kind: EventUnconfirmed, Cluster: p.hub.link.client.Cluster()}})
+			m.ready = append(m.ready, watchItem{event: Event{Kind: EventUnconfirmed, Cluster: p.hub.link.client.Name()}})
 		}
 	}
 }

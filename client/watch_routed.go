@@ -12,13 +12,11 @@ import (
 
 // watchSource is a watch of one cluster or of several. Its last item has ReasonMoved if the owners of its paths change.
 type watchSource interface {
-	// next waits for the next item. It returns false if ctx ends first.
-	next(ctx context.Context) (watchItem, bool)
+	watchStream
 	// confirm asks for a proof, and returns its number. Unlike the other methods, it is safe for concurrent use.
 	confirm() uint64
 	// gap returns what to tell the program if another watch replaces this one, or nil if this one has never begun.
 	gap() *CompactedError
-	stop()
 }
 
 var (
@@ -26,12 +24,9 @@ var (
 	_ watchSource = (*mergedWatch)(nil)
 )
 
-// watched returns the clients of the clusters that a watch needs. That of "/" needs all: each has sessions, and may have
+// watched returns the clusters that a watch needs. That of "/" needs all: each has sessions, and may have
 // paths that the principal will be allowed to read later.
-func (c *Client) watched(prefix string, all routes.Routes) ([]*Client, error) {
-	if !c.routing() {
-		return []*Client{c.one}, nil
-	}
+func (c *Client) watched(prefix string, all routes.Routes) ([]*Cluster, error) {
 	names := all.Below(prefix).Owners()
 	if prefix == routes.Root {
 		names = slices.Compact(slices.Sorted(slices.Values(append(names, c.router.clusters().Names()...))))
@@ -40,26 +35,20 @@ func (c *Client) watched(prefix string, all routes.Routes) ([]*Client, error) {
 }
 
 // startWatch starts a watch at the clusters that the table names. present has the result of locate, or is nil.
-func (c *Client) startWatch(prefix string, o watchOptions, present map[*Client]*Position) watchSource {
-	var all routes.Routes
-	if c.routing() {
-		all = c.router.routes()
-	}
+func (c *Client) startWatch(prefix string, o watchOptions, present map[*Cluster]*Position) watchSource {
+	all := c.router.routes()
 	clients, err := c.watched(prefix, all)
 	if err == nil && o.after != nil && (len(clients) > 1 || !clients[0].hasPosition(*o.after, all.Find(prefix))) {
-		err = &Error{Err: ErrInvalid, Reason: ReasonMoved, Detail: "the position belongs to another cluster: begin with a listing"}
+		err = errForeignPosition
 	}
 	if err != nil {
-		return c.reader.watches.add(prefix, watchOptions{wrong: o.wrong, failure: err})
+		return c.home.reader.watches.add(prefix, watchOptions{wrong: o.wrong, failure: err})
 	}
-	if !c.routing() {
-		return c.reader.watches.add(prefix, o)
-	}
-	start := func(one *Client, o watchOptions) *watch {
+	start := func(one *Cluster, o watchOptions) *watch {
 		if o.listing && present[one] != nil {
 			o.after = present[one]
 		}
-		o.expects = func(table *routes.Table) bool { return agrees(all, prefix, one.Cluster(), table) }
+		o.expects = func(table *routes.Table) bool { return agrees(all, prefix, one.Name(), table) }
 		w := one.reader.watches.add(prefix, o)
 		w.untrack = c.router.track(&pendingRequest{at: one, interrupt: w.interrupt, needed: func() bool {
 			return c.router.leadsTo(one, prefix) || prefix == routes.Root && !c.router.isRemoved(one)
@@ -72,25 +61,25 @@ func (c *Client) startWatch(prefix string, o watchOptions, present map[*Client]*
 	return mergeWatches(clients, o, start)
 }
 
-// hasPosition reports whether a position of a path with this route belongs to the log of the client's own cluster. One without
+// hasPosition reports whether a position of a path with this route belongs to the log of the cluster. One without
 // a name is older than the federation, and so belongs to the first owner.
-func (c *Client) hasPosition(p Position, route routes.Route) bool {
+func (c *Cluster) hasPosition(p Position, route routes.Route) bool {
 	if p.Cluster() != "" {
-		return p.Cluster() == c.Cluster()
+		return p.Cluster() == c.Name()
 	}
 	return p == Position{} || route.Number == 0
 }
 
 // locate brings the table up to date for a prefix, and returns the present position of each owner. A listing from a node that is behind
 // that position could show the state before a move.
-func (c *Client) locate(ctx context.Context, prefix string, options readOptions) (map[*Client]*Position, error) {
-	g := gathering[*lockstepv1.LockList]{client: c, op: "watch", prefix: prefix, options: options}
-	g.fetch = func(ctx context.Context, one *Client, _ bool) (*lockstepv1.LockList, error) {
+func (c *Client) locate(ctx context.Context, prefix string, options readOptions) (map[*Cluster]*Position, error) {
+	g := gathering[*lockstepv1.LockList]{target: c, op: "watch", prefix: prefix, options: options}
+	g.fetch = func(ctx context.Context, one *Cluster, _ bool) (*lockstepv1.LockList, error) {
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: prefix, Limit: 1}}}
 		return readOwn(ctx, one, g.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
 	}
 	shares, err := g.gather(ctx)
-	present := map[*Client]*Position{}
+	present := map[*Cluster]*Position{}
 	for _, s := range shares {
 		present[s.from] = new(position(s.answer.GetInfo().GetPosition()))
 	}
@@ -126,7 +115,7 @@ func (w *routedWatch) next(ctx context.Context) (watchItem, bool) {
 			continue
 		}
 		item, ok := w.source.next(ctx)
-		if !item.last || !errors.Is(item.err, ReasonMoved) || !w.client.routing() {
+		if !item.last || !errors.Is(item.err, ReasonMoved) {
 			return w.deliver(item), ok
 		}
 		if !w.options.listing { // otherwise the program has no state yet, or knows of a gap
@@ -169,10 +158,10 @@ func (w *routedWatch) deliver(item watchItem) watchItem {
 func (w *routedWatch) restart(ctx context.Context) error {
 	c := w.client
 	if w.tries > 0 {
-		c.pause(ctx, min(w.tries, maxProbeTries))
+		c.home.pause(ctx, min(w.tries, maxProbeTries))
 	}
 	w.tries++
-	present, err := c.locate(ctx, w.prefix, readOptions{timeout: max(w.options.confirm, c.cfg.DialTimeout)})
+	present, err := c.locate(ctx, w.prefix, readOptions{timeout: max(w.options.confirm, c.home.cfg.DialTimeout)})
 	if err != nil {
 		return err
 	}

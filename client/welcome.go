@@ -10,12 +10,12 @@ import (
 )
 
 // hello returns the first message of every stream.
-func (c *Client) hello() *lockstepv1.Hello {
+func (c *Cluster) hello() *lockstepv1.Hello {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return &lockstepv1.Hello{
 		Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion,
-		Cluster: c.cluster, ClusterId: c.clusterID, Epoch: c.epoch, Agent: c.cfg.Agent,
+		Cluster: c.name, ClusterId: c.clusterID, Epoch: c.epoch, Agent: c.cfg.Agent,
 	}
 }
 
@@ -31,7 +31,7 @@ var errEmptyNode = errors.New("has no data of the cluster, because its disk is n
 // Anybody can restore a backup on a node, and the node then claims a newer epoch. The client accepts it
 // only if the cluster serves in that epoch, for which a majority of its members is needed. The first epoch
 // that the client hears of is taken as it is, and gives way to one in which the cluster serves.
-func (c *Client) noteWelcome(w *lockstepv1.Welcome) error {
+func (c *Cluster) noteWelcome(w *lockstepv1.Welcome) error {
 	if p := w.GetProblem(); p != nil && p.GetCode() != lockstepv1.Code_CODE_WRONG_EPOCH {
 		_, err := classify(p)
 		return err
@@ -40,11 +40,11 @@ func (c *Client) noteWelcome(w *lockstepv1.Welcome) error {
 		return fmt.Errorf("node %s does not belong to federation %s: check its option federation", w.GetNode(), c.federation)
 	}
 	c.mu.Lock()
-	if c.cluster != "" && w.GetCluster() != c.cluster {
+	if c.name != "" && w.GetCluster() != c.name {
 		defer c.mu.Unlock()
 		return &Error{
 			Err: ErrInvalid, Reason: ReasonWrongCluster,
-			Detail: fmt.Sprintf("node %s belongs to %q, not to %q", w.GetNode(), w.GetCluster(), c.cluster),
+			Detail: fmt.Sprintf("node %s belongs to %q, not to %q", w.GetNode(), w.GetCluster(), c.name),
 		}
 	}
 	served := served(w)
@@ -72,10 +72,10 @@ func (c *Client) noteWelcome(w *lockstepv1.Welcome) error {
 		defer c.mu.Unlock()
 		return &Error{Err: ErrInvalid, Reason: ReasonWrongCluster, Detail: fmt.Sprintf(
 			"node %s belongs to a different cluster that is also named %q: its ID is %s, but this client expects %s",
-			w.GetNode(), c.cluster, id, c.clusterID)}
+			w.GetNode(), c.name, id, c.clusterID)}
 	}
 	c.epoch, c.serves = w.GetEpoch(), served || c.serves && !restored
-	c.cluster, c.clusterID = w.GetCluster(), cmp.Or(w.GetClusterId(), c.clusterID)
+	c.name, c.clusterID = w.GetCluster(), cmp.Or(w.GetClusterId(), c.clusterID)
 	if w.GetFederation() != "" {
 		c.federated.Store(true)
 	}
@@ -113,7 +113,7 @@ func served(w *lockstepv1.Welcome) bool {
 }
 
 // servingEpoch returns the cluster's epoch after a leader has opened a session in it.
-func (c *Client) servingEpoch() uint64 {
+func (c *Cluster) servingEpoch() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.serves = true
@@ -121,12 +121,12 @@ func (c *Client) servingEpoch() uint64 {
 }
 
 // newEpoch ends the sessions of earlier epochs: they expired with the restore.
-func (c *Client) newEpoch(epoch uint64) {
+func (c *Cluster) newEpoch(epoch uint64) {
 	c.log.Warn("the cluster has begun a new epoch; all sessions are over", "epoch", epoch)
 	c.endEpochsBefore(epoch)
 }
 
-func (c *Client) endEpochsBefore(epoch uint64) {
+func (c *Cluster) endEpochsBefore(epoch uint64) {
 	for _, l := range c.links {
 		for _, s := range l.olderThan(epoch) {
 			s.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonNewEpoch})

@@ -87,8 +87,12 @@ func (s *Session) SetValue(ctx context.Context, path string, data []byte, opts .
 
 // SetValue is like [Session.SetValue], in the client's default session.
 func (c *Client) SetValue(ctx context.Context, path string, data []byte, opts ...ValueOption) (Version, error) {
+	return setValueAtOwner(ctx, c, path, data, opts)
+}
+
+func setValueAtOwner(ctx context.Context, t Target, path string, data []byte, opts []ValueOption) (Version, error) {
 	var version Version
-	err := c.writeAtOwner(ctx, opWrite, path, func(s *Session) (err error) {
+	err := writeAtOwner(ctx, t, opWrite, path, func(s *Session) (err error) {
 		version, err = s.setValue(ctx, path, data, opts)
 		return err
 	})

@@ -19,6 +19,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/e2e/harness"
+	"lockstep/internal/locate"
 	"lockstep/internal/pki"
 	"lockstep/transport/certs"
 )
@@ -125,7 +126,7 @@ func attacker(b *testing.B, c *harness.Cluster, name string, cores float64) *har
 	p := harness.Start(b, harness.Command{Path: self, Env: []string{
 		envRole + "=" + roleAttacker, envPath + "=" + name, "LOCKSTEP_DATA=" + filepath.Join(c.Data, "hostile"),
 		envResource + "=" + strings.Join(addresses, ","), envAdmins + "=" + strings.Join(admins, ","), envRedis + "=" + strings.Join(redis, ","),
-		envTTL + "=" + strconv.FormatFloat(cores, 'f', 3, 64), client.EnvTransport + "=" + string(attackersTransport()),
+		envTTL + "=" + strconv.FormatFloat(cores, 'f', 3, 64), locate.EnvTransport + "=" + string(attackersTransport()),
 	}})
 	p.Line(b, "attacking")
 	return p

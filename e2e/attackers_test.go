@@ -24,6 +24,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
+	"lockstep/internal/locate"
 	"lockstep/internal/pki"
 	"lockstep/nodes/nodestest"
 	"lockstep/transport"
@@ -172,7 +173,7 @@ func networkOf(dir, cert, key string) (transport.Network, error) {
 
 // attackersTransport returns the transport of the environment, or the one that clients prefer.
 func attackersTransport() transport.Name {
-	return cmp.Or(transport.Name(os.Getenv(client.EnvTransport)), transport.TCP)
+	return cmp.Or(transport.Name(os.Getenv(locate.EnvTransport)), transport.TCP)
 }
 
 // client returns a client as users have it, with the attacker's certificate.

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 	"lockstep/e2e/harness"
 	"lockstep/internal/testenv"
 )
@@ -150,7 +151,7 @@ func failWithoutTheLock(t *testing.T, db *sqlServer, c *client.Client, programs 
 
 func orderHolders(t *testing.T, c *client.Client) []client.GrantInfo {
 	t.Helper()
-	explanation, err := c.Explain(t.Context(), "/orders/42", 1)
+	explanation, err := inspect.New(c).Explain(t.Context(), "/orders/42", 1)
 	require.NoError(t, err)
 	return explanation.Lock.Holders
 }

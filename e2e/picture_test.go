@@ -39,7 +39,7 @@ func picture(t *testing.T, c *client.Client) state {
 		require.NoError(t, err)
 		s.Waiters = append(s.Waiters, w)
 	}
-	for i, err := range c.ListSessions(ctx).All() {
+	for i, err := range c.Home().ListSessions(ctx).All() {
 		require.NoError(t, err)
 		i.State, i.Silence, i.Heard, i.Requests, i.Address = 0, 0, 0, 0, ""
 		s.Sessions = append(s.Sessions, i)

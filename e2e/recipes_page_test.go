@@ -16,10 +16,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/client"
 	"lockstep/client/ratelimit"
 	"lockstep/docs/snippet"
 	"lockstep/e2e/harness"
+	"lockstep/internal/locate"
 	"lockstep/internal/testenv"
 )
 
@@ -61,7 +61,7 @@ func TestRecipesInGo(t *testing.T) {
 	}
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	for i, command := range buildExamples(t, blocks) {
-		command.Env = []string{client.EnvData + "=" + c.Data}
+		command.Env = []string{locate.EnvData + "=" + c.Data}
 		p := harness.Start(t, command)
 		p.Line(t, uses[i].prints)
 		if uses[i].endless {

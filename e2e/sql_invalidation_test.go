@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/chaos/process/relay"
-	"lockstep/client"
 	"lockstep/e2e/harness"
+	"lockstep/internal/locate"
 	"lockstep/internal/testenv"
 )
 
@@ -86,7 +86,7 @@ type cachedRow struct {
 func (r *cachedRow) start(t *testing.T, b *sqlBreakpoint, args ...string) *harness.Process {
 	t.Helper()
 	return harness.Start(t, harness.Command{Path: r.program, Args: args, Env: []string{
-		client.EnvData + "=" + r.cluster.Data, client.EnvTransport + "=" + r.transport,
+		locate.EnvData + "=" + r.cluster.Data, locate.EnvTransport + "=" + r.transport,
 		"DATABASE_URL=" + b.url(t, r.sqlSchema), "LOCK=/" + r.name,
 	}})
 }

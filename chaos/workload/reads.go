@@ -30,7 +30,7 @@ func (w *worker) list(ctx context.Context, a *plan.List) bool {
 		})
 	case plan.Sessions:
 		call.Operation, call.Path = history.OpListSessions, ""
-		return pages(w, call, a.Page, w.client.ListSessions(ctx, options...), func(v *history.View, s client.SessionInfo) string {
+		return pages(w, call, a.Page, w.client.Home().ListSessions(ctx, options...), func(v *history.View, s client.SessionInfo) string {
 			v.Sessions = append(v.Sessions, session(s))
 			return itoa(int(s.Session))
 		})

@@ -24,7 +24,7 @@ func (s *slot) sessionFor(ctx context.Context, worker, path string) *client.Sess
 			return nil
 		}
 		s.at = owner
-		if live := s.live(); live != nil && live.Credential().Cluster != owner.Cluster() {
+		if live := s.live(); live != nil && live.Credential().Cluster != owner.Name() {
 			s.vacate(ctx, worker)
 		}
 		s.free()

@@ -29,7 +29,7 @@ type slot struct {
 	current *client.Session
 
 	// at is the client of the cluster in which the next session opens, or nil for the process's own. busy guards it.
-	at *client.Client
+	at *client.Cluster
 }
 
 func newSlot(p *process, worker string) *slot {
@@ -108,8 +108,8 @@ func (s *slot) open(ctx context.Context, worker string, ttl time.Duration, grace
 	if share > 0 {
 		options = append(options, client.WithGrace(share))
 	}
-	at := cmp.Or(s.at, s.p.client)
-	op := s.p.call(history.Call{Worker: worker, Operation: history.OpOpenSession, Cluster: at.Cluster(), TTL: ttl, Grace: share})
+	at := cmp.Or(s.at, s.p.client.Home())
+	op := s.p.call(history.Call{Worker: worker, Operation: history.OpOpenSession, Cluster: at.Name(), TTL: ttl, Grace: share})
 	session, err := at.NewSession(ctx, options...)
 	if err != nil {
 		s.p.failed(op, history.OpOpenSession, err)

@@ -10,6 +10,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 // Rights is a set of permissions that a principal has at a path and everywhere below it.
@@ -128,8 +129,8 @@ type Access struct {
 // Access returns who may do what. It returns the same errors as [client.Client.ListLocks].
 func (a *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Access, error) {
 	const op = "read rights"
-	f, err := a.backend.Read(ctx, op, "", opts, func(consistency *lockstepv1.Consistency, _ uint32) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{Consistency: consistency}}}
+	f, err := a.backend.Read(ctx, op, "", opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{Consistency: p.Consistency}}}
 	})
 	m, err := expect(op, f.GetAcl(), err)
 	if err != nil {

@@ -8,26 +8,28 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 // Client sends the requests of operators. It is safe for concurrent use. It has no state of its own, so it is cheap to
 // create and need not be closed.
 //
 // In a federation, Revoke, Break, Free, History and ListLeftovers go to the cluster that owns their path now. All other requests, and
-// those about "/" or a spread namespace, are for the client's own cluster: [client.Client.Clusters] returns the others.
-type Client struct{ backend backend }
+// those about "/" or a spread namespace, are for the home cluster: [client.Client.Clusters] returns the others.
+type Client struct{ backend clientAPI }
 
-// New returns a Client that uses the connections and the default session of c.
-func New(c *client.Client) *Client { return &Client{c.AdminBackend()} }
+// New returns a Client that uses the connections and the default session of c. If c is a
+// [client.Cluster], all requests go to that cluster.
+func New(c client.Target) *Client { return &Client{backend.Of(c)} }
 
 // InSession returns a Client that revokes grants, and changes rules and rights, in the session s.
-func InSession(s *client.Session) *Client { return &Client{s.AdminBackend()} }
+func InSession(s *client.Session) *Client { return &Client{backend.Of(s.Cluster()).InSession(s)} }
 
-// backend is what this package needs of package client. op and path name a request in errors.
-type backend interface {
+// clientAPI is what this package needs of package client. op and path name a request in errors.
+type clientAPI interface {
 	// Read sends the read that build returns for the consistency and the page size of the options.
 	Read(
-		ctx context.Context, op, path string, opts []client.ReadOption, build func(*lockstepv1.Consistency, uint32) *lockstepv1.ClientFrame,
+		ctx context.Context, op, path string, opts []client.ReadOption, build backend.BuildRead,
 	) (*lockstepv1.NodeFrame, error)
 	// Send sends an idempotent request outside of any session. If it changes something, its outcome may be unknown.
 	Send(ctx context.Context, op string, changes bool, frame *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error)
@@ -40,10 +42,10 @@ type backend interface {
 	WriteAtOwner(
 		ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
 	) (*lockstepv1.NodeFrame, error)
-	// Holder writes values as WriteAtOwner does.
-	Holder() client.Holder
-	// Owner returns the client of the cluster that owns a prefix. For "/" and a spread namespace, that is the client's own cluster.
-	Owner(ctx context.Context, prefix string) (*client.Client, error)
+	// ClearValue clears a value, in the same session as WriteAtOwner.
+	ClearValue(ctx context.Context, path string) error
+	// Owner returns the cluster that owns a prefix. For "/" and a spread namespace, that is the home cluster.
+	Owner(ctx context.Context, prefix string) (*client.Cluster, error)
 
 	// Status, Backup and Report open connections of their own.
 	Status(ctx context.Context, endpoint string) (*lockstepv1.Status, error)

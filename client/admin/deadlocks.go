@@ -5,6 +5,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 // Deadlock describes a deadlock that was broken by refusing the first of its links.
@@ -33,8 +34,8 @@ type DeadlockLink struct {
 // ListDeadlocks lists the most recently broken deadlocks, oldest first. It returns the same errors as [client.Client.ListLocks].
 func (a *Client) ListDeadlocks(ctx context.Context, opts ...client.ReadOption) ([]Deadlock, client.ReadInfo, error) {
 	const op = "list deadlocks"
-	f, err := a.backend.Read(ctx, op, "", opts, func(consistency *lockstepv1.Consistency, _ uint32) *lockstepv1.ClientFrame {
-		m := &lockstepv1.ListDeadlocks{Consistency: consistency}
+	f, err := a.backend.Read(ctx, op, "", opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
+		m := &lockstepv1.ListDeadlocks{Consistency: p.Consistency}
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListDeadlocks{ListDeadlocks: m}}
 	})
 	list, err := expect(op, f.GetDeadlockList(), err)

@@ -6,6 +6,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
+	"lockstep/client/internal/backend"
 	"lockstep/engine/routes"
 )
 
@@ -59,8 +60,8 @@ type RangeState struct {
 // Routes returns the cluster's table, or nil if it belongs to no federation. Operators also get its drain.
 func (a *Client) Routes(ctx context.Context, opts ...client.ReadOption) (*routes.Table, Drain, error) {
 	const op = "get routes"
-	f, err := a.backend.Read(ctx, op, "", opts, func(c *lockstepv1.Consistency, _ uint32) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRoutes{GetRoutes: &lockstepv1.GetRoutes{Consistency: c}}}
+	f, err := a.backend.Read(ctx, op, "", opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetRoutes{GetRoutes: &lockstepv1.GetRoutes{Consistency: p.Consistency}}}
 	})
 	m, err := expect(op, f.GetRoutes(), err)
 	if m.GetTable() == nil {

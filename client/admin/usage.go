@@ -6,6 +6,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 // Usage counts the resources of a principal, including those that outlived its sessions.
@@ -84,8 +85,8 @@ func (a *Client) ListLeftovers(
 	var all []Leftover
 	var last *lockstepv1.Leftover
 	for {
-		f, err := a.backend.Read(ctx, op, prefix, opts, func(consistency *lockstepv1.Consistency, pageSize uint32) *lockstepv1.ClientFrame {
-			m := &lockstepv1.ListLeftovers{Prefix: prefix, Principal: principal, Consistency: consistency, Limit: pageSize, After: last}
+		f, err := a.backend.Read(ctx, op, prefix, opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
+			m := &lockstepv1.ListLeftovers{Prefix: prefix, Principal: principal, Consistency: p.Consistency, Limit: p.PageSize, After: last}
 			return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLeftovers{ListLeftovers: m}}
 		})
 		page, err := expect(op, f.GetLeftoverList(), err)
@@ -110,8 +111,7 @@ func (a *Client) Free(ctx context.Context, l Leftover) error {
 		_, err := a.Revoke(ctx, l.Path, l.Token)
 		return err
 	case LeftoverValue:
-		_, err := a.backend.Holder().SetValue(ctx, l.Path, nil)
-		return err
+		return a.backend.ClearValue(ctx, l.Path)
 	case LeftoverRules:
 		return a.SetRules(ctx, l.Path, RuleNone())
 	case LeftoverLockDelay:

@@ -7,6 +7,7 @@ import (
 	"maps"
 
 	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 // maxRedirects bounds how often Enter looks for the cluster of the barrier again. A client that is bound to another never finds it.
@@ -52,16 +53,12 @@ func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) 
 		if err != nil {
 			return nil, err
 		}
-		var holder client.Holder = owner
-		if s != nil {
-			holder = s
-		}
 		in := &Inside{c: c, present: map[client.Token]bool{}}
-		err = d.enter(ctx, in, owner, holder)
+		err = d.enter(ctx, in, owner, s)
 		if err == nil {
 			return in, nil
 		}
-		canFollow := in.grant == nil && (s == nil || s.Client().Cluster() == owner.Cluster()) && tries < maxRedirects
+		canFollow := in.grant == nil && (s == nil || s.Cluster().Name() == owner.Name()) && tries < maxRedirects
 		if !errors.Is(err, client.ReasonMoved) || !canFollow || !c.Backoff(ctx, tries) {
 			return nil, err
 		}
@@ -69,7 +66,11 @@ func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) 
 }
 
 // enter watches and arrives in one cluster. The barrier cannot move while a participant is there.
-func (d Double) enter(ctx context.Context, in *Inside, c *client.Client, holder client.Holder) error {
+func (d Double) enter(ctx context.Context, in *Inside, c *client.Cluster, s *client.Session) error {
+	acquire := backend.Of(c).Acquire
+	if s != nil {
+		acquire = s.Acquire
+	}
 	// The watch starts before this participant arrives, so that it cannot miss the moment at which
 	// all are there.
 	listen, stop := context.WithCancel(ctx)
@@ -80,7 +81,7 @@ func (d Double) enter(ctx context.Context, in *Inside, c *client.Client, holder 
 		}
 		in.apply(e)
 		if in.grant == nil {
-			in.grant, err = holder.Acquire(ctx, d.path, client.WithMode(client.ModeShared))
+			in.grant, err = acquire(ctx, d.path, client.WithMode(client.ModeShared))
 			if err != nil {
 				return err
 			}

@@ -9,6 +9,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 const (
@@ -151,7 +152,7 @@ func (k *Cache) get(ctx context.Context, wanted key) ([]client.LockInfo, error) 
 			k.hits++
 			return locks, nil
 		}
-		if err := k.client.CacheBackend().Refuse(ctx, opRead, wanted.path); err != nil {
+		if err := backend.Of(k.client).Refuse(ctx, opRead, wanted.path); err != nil {
 			return nil, err
 		}
 		l := k.loadLocked(wanted)

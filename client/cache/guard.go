@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 // refusedPause is how long a guard loads without caching before it tries again for a lock that a writer has. Each try is a command in
@@ -132,7 +133,7 @@ func (g *Guarded[T]) heldTerm(ctx context.Context) (*term[T], error) {
 	select {
 	case <-t.decided:
 	default:
-		clock := g.client.CacheBackend().Clock()
+		clock := backend.Of(g.client).Clock()
 		select {
 		case <-t.decided:
 		case <-clock.After(patience - clock.Since(t.began)):
@@ -158,7 +159,7 @@ func (g *Guarded[T]) currentTerm() (*term[T], error) {
 		return nil, context.Cause(g.life)
 	}
 	if g.term == nil {
-		t := &term[T]{began: g.client.CacheBackend().Clock().Now(), decided: make(chan struct{}), loading: make(chan struct{}, 1)}
+		t := &term[T]{began: backend.Of(g.client).Clock().Now(), decided: make(chan struct{}), loading: make(chan struct{}, 1)}
 		g.term = t
 		g.running.Go(func() { g.run(t) })
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/internal/backend"
 	"lockstep/client/validity"
 )
 
@@ -41,13 +42,13 @@ func (p *proof) notify() {
 // entries that have not changed.
 func (k *Cache) Sync(ctx context.Context) error {
 	const op = "sync cache"
-	backend := k.client.CacheBackend()
-	if err := backend.Refuse(ctx, op, k.prefix); err != nil {
+	api := backend.Of(k.client)
+	if err := api.Refuse(ctx, op, k.prefix); err != nil {
 		return err
 	}
 	var timeout <-chan time.Time
-	if d := backend.RequestTimeout(); d > 0 {
-		timeout = backend.Clock().After(d)
+	if d := api.RequestTimeout(); d > 0 {
+		timeout = api.Clock().After(d)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -70,8 +71,8 @@ func (k *Cache) Sync(ctx context.Context) error {
 
 // awaitProofLocked reports whether the entries may be used now. It renews the proof in time, and waits a little if that has lapsed.
 func (k *Cache) awaitProofLocked(ctx context.Context) bool {
-	p, backend := &k.proof, k.client.CacheBackend()
-	now := backend.Now()
+	p, api := &k.proof, backend.Of(k.client)
+	now := api.ReadClocks()
 	if k.life.Err() != nil || p.confirm == nil && p.failure != nil && now.Mono.Sub(p.failedAt) < patience {
 		return false
 	}
@@ -80,8 +81,8 @@ func (k *Cache) awaitProofLocked(ctx context.Context) bool {
 		k.askLocked()
 	}
 	if wait := patience - now.Mono.Sub(p.askedAt); remaining == 0 && wait > 0 {
-		k.waitLocked(ctx, p.changed, backend.Clock().After(wait))
-		remaining = p.span.Remaining(backend.Now())
+		k.waitLocked(ctx, p.changed, api.Clock().After(wait))
+		remaining = p.span.Remaining(api.ReadClocks())
 	}
 	return remaining > 0
 }
@@ -93,7 +94,7 @@ func (k *Cache) askLocked() {
 		k.watchLocked()
 	}
 	if p.asked <= p.number {
-		p.askedAt = k.client.CacheBackend().Clock().Now()
+		p.askedAt = backend.Of(k.client).Clock().Now()
 	}
 	p.asked = p.confirm()
 }
@@ -101,7 +102,7 @@ func (k *Cache) askLocked() {
 // watchLocked starts the watch. One goroutine handles events and confirmations in their order, so the entries have seen all events
 // that a confirmation covers.
 func (k *Cache) watchLocked() {
-	watch := k.client.CacheBackend().Watch(k.prefix)
+	watch := backend.Of(k.client).Watch(k.client, k.prefix)
 	k.proof.confirm = watch.Confirm
 	k.running.Go(func() {
 		defer watch.Stop()
@@ -137,7 +138,7 @@ func (k *Cache) confirmedLocked(number uint64, sent validity.Reading, aclVersion
 
 func (k *Cache) watchEndedLocked(why error) {
 	k.dropAllLocked()
-	k.proof = proof{failure: why, failedAt: k.client.CacheBackend().Clock().Now(), ended: k.proof.ended + 1, changed: k.proof.changed}
+	k.proof = proof{failure: why, failedAt: backend.Of(k.client).Clock().Now(), ended: k.proof.ended + 1, changed: k.proof.changed}
 	if errors.Is(why, client.ReasonMoving) {
 		k.proof.failure = nil // the next watch can begin at once
 	}

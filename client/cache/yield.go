@@ -10,6 +10,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 // awaitWriter returns true when a lease should be released, which includes the end of ctx. It returns false when the lease is no longer
@@ -29,14 +30,14 @@ func awaitWriter(ctx context.Context, c *client.Client, lease *client.Lease) boo
 			options = append(options, client.WatchExact())
 		}
 		watches.Go(func() {
-			for e, err := range c.CacheBackend().ClientOf(lease).Watch(ctx, path, options...) {
+			for e, err := range backend.Of(c).ClusterOf(lease).Watch(ctx, path, options...) {
 				if errors.Is(err, client.ReasonCompacted) || err == nil && disturbs(e, own) {
 					yield()
 				}
 			}
 		})
 	}
-	return !sleep(ctx, c, c.CacheBackend().Clock().Until(lease.HeldUntil()))
+	return !sleep(ctx, c, backend.Of(c).Clock().Until(lease.HeldUntil()))
 }
 
 // disturbs reports whether an event shows that a shared grant is in somebody's way, or no longer protects the data.
@@ -56,14 +57,14 @@ func disturbs(e client.Event, own client.GrantInfo) bool {
 // release gives a lease back. The handle stops being held before the request is sent, so no reader uses the data once a writer can
 // have the lock.
 func release(c *client.Client, lease *client.Lease) {
-	ctx, cancel := clockwork.WithTimeout(context.Background(), c.CacheBackend().Clock(), patience)
+	ctx, cancel := clockwork.WithTimeout(context.Background(), backend.Of(c).Clock(), patience)
 	defer cancel()
 	_ = lease.Release(ctx) // otherwise the lease ends by its TTL
 }
 
 // sleep waits for d. It returns false if ctx ends first.
 func sleep(ctx context.Context, c *client.Client, d time.Duration) bool {
-	timer := c.CacheBackend().Clock().NewTimer(max(d, 0))
+	timer := backend.Of(c).Clock().NewTimer(max(d, 0))
 	defer timer.Stop()
 	select {
 	case <-timer.Chan():

@@ -14,6 +14,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/client/election"
+	"lockstep/client/inspect"
 	"lockstep/nodes/nodestest"
 )
 
@@ -125,7 +126,7 @@ func TestRunKeepsItsAgeWhileItIsRefused(t *testing.T) {
 		require.NoError(t, err, "the candidate is refused, and does not wait")
 		require.NoError(t, older.Release(t.Context()))
 		<-c.Clocks().Mono.After(10 * time.Second)
-		waiting, err := candidate.Explain(t.Context(), role, 10)
+		waiting, err := inspect.New(candidate).Explain(t.Context(), role, 10)
 		require.NoError(t, err)
 		assert.Len(t, waiting.Waiters, 1, "the candidate may wait for the younger holder")
 		stop()

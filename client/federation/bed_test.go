@@ -13,6 +13,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/client/federation"
+	"lockstep/client/internal/backend"
 	"lockstep/engine/routes"
 	"lockstep/nodes/nodestest"
 )
@@ -33,11 +34,11 @@ func inBedWith(t *testing.T, cfg nodestest.Config, test func(t *testing.T, b *be
 	synctest.Test(t, func(t *testing.T) { test(t, &bed{clienttest.StartFederation(t, cfg, "a", "b", "c"), t}) })
 }
 
-func (b *bed) at(cluster string) *client.Client {
+func (b *bed) at(cluster string) *client.Cluster {
 	routing, _ := b.Clusters[cluster].Connect(b.t)
-	c, err := routing.AdminBackend().Dial(cluster, nil)
+	c, disconnect, err := backend.Of(routing).Dial(cluster, nil)
 	require.NoError(b.t, err)
-	b.t.Cleanup(func() { c.Close() })
+	b.t.Cleanup(disconnect)
 	return c
 }
 
@@ -61,9 +62,18 @@ func (b *bed) set(cluster, path, data string) client.Version {
 	return version
 }
 
+// value reads a value from one cluster, without following the routes.
+func (b *bed) value(cluster, path string) (client.Value, error) {
+	locks, err := b.at(cluster).ListLocks(b.t.Context(), path).Collect()
+	if len(locks) == 0 || locks[0].Path != path || locks[0].Value == nil {
+		return client.Value{}, err
+	}
+	return *locks[0].Value, nil
+}
+
 func (b *bed) get(cluster, path string) string {
 	b.t.Helper()
-	v, err := b.at(cluster).Value(b.t.Context(), path)
+	v, err := b.value(cluster, path)
 	require.NoError(b.t, err)
 	return string(v.Data)
 }
@@ -71,7 +81,7 @@ func (b *bed) get(cluster, path string) string {
 // owners returns the clusters that serve a path.
 func (b *bed) owners(path string) (names []string) {
 	for _, name := range []string{"a", "b", "c"} {
-		_, err := b.at(name).Value(b.t.Context(), path)
+		_, err := b.value(name, path)
 		if !errors.Is(err, client.ReasonMoved) && !errors.Is(err, client.ReasonMoving) {
 			require.NoError(b.t, err)
 			names = append(names, name)

@@ -13,7 +13,7 @@ import (
 // Never call it for a cluster that has lost its data while others of its federation still run: both would serve their paths.
 // Use Add at one of those.
 func (o *Operator) Init(ctx context.Context, federation string) error {
-	c, err := o.connect(o.home.Cluster())
+	c, err := o.connect(o.home.Name())
 	if err != nil {
 		return err
 	}
@@ -40,13 +40,13 @@ func (o *Operator) Add(ctx context.Context, addresses []string, opts SyncOptions
 	}
 	c.name = "at " + strings.Join(addresses, ", ")
 	if err := o.examine(ctx, c); err != nil {
-		c.client.Close()
+		c.disconnect()
 		return "", err
 	}
 	o.keep(c)
 	o.learn(c)
 	if entry, _ := o.known.Find(c.name); entry.State() == routes.Removed {
-		if err := c.copySettings(ctx, o.clusters[o.home.Cluster()], opts); err != nil { // it has missed all changes since
+		if err := c.copySettings(ctx, o.clusters[o.home.Name()], opts); err != nil { // it has missed all changes since
 			return "", err
 		}
 		o.advance(entry)
@@ -75,7 +75,7 @@ func (o *Operator) examine(ctx context.Context, c *cluster) error {
 	if _, known := o.known.Find(c.name); known {
 		return nil
 	}
-	if _, knowsHome := c.table.Clusters.Find(o.home.Cluster()); knowsHome {
+	if _, knowsHome := c.table.Clusters.Find(o.home.Name()); knowsHome {
 		return nil // an earlier attempt has told it
 	}
 	// Add ends with a sync, which would let a wiped cluster grant locks before its operator has waited for the old holders.

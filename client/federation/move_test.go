@@ -38,7 +38,7 @@ func TestTokensFloorsAndVersionsRiseAcrossMoves(t *testing.T) {
 			version, last = next, g.Token()
 		}
 		require.Equal(t, []string{"a"}, b.owners("/users"))
-		_, err := b.at("c").Value(t.Context(), "/orders/1")
+		_, err := b.value("c", "/orders/1")
 		require.ErrorContains(t, err, "cluster b owns the path: send the request there (b1:1, b2:1, b3:1)")
 	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/client/internal/backend"
 	"lockstep/engine/routes"
 )
 
@@ -19,7 +20,7 @@ const surveyTimeout = 3 * time.Second
 
 // Operator changes the routes of a federation. It is not safe for concurrent use.
 type Operator struct {
-	home  *client.Client
+	home  *client.Cluster
 	clock clockwork.Clock
 	// clusters has the connections by name. It is empty before the first call.
 	clusters map[string]*cluster
@@ -30,9 +31,10 @@ type Operator struct {
 
 // cluster is the connection to one cluster, with its last answer.
 type cluster struct {
-	name   string
-	client *client.Client
-	admin  *admin.Client
+	name       string
+	client     *client.Cluster
+	disconnect func()
+	admin      *admin.Client
 	// dialed is the entry for which the connection was made. It is zero for an address from the caller.
 	dialed routes.Cluster
 	table  *routes.Table
@@ -42,29 +44,29 @@ type cluster struct {
 // New returns an Operator that finds the federation through the cluster of c, which must have connected. The Operator opens connections
 // of its own with the credentials of c, and must be closed before c.
 func New(c *client.Client) *Operator {
-	return &Operator{home: c, clock: c.AdminBackend().Clock(), clusters: map[string]*cluster{}}
+	return &Operator{home: c.Home(), clock: backend.Of(c).Clock(), clusters: map[string]*cluster{}}
 }
 
 // Close closes the Operator's connections.
 func (o *Operator) Close() {
 	for _, name := range slices.Sorted(maps.Keys(o.clusters)) {
-		o.clusters[name].client.Close()
+		o.clusters[name].disconnect()
 	}
 	clear(o.clusters)
 }
 
 func (o *Operator) dial(name string, addresses []string) (*cluster, error) {
-	c, err := o.home.AdminBackend().Dial(name, addresses)
+	c, disconnect, err := backend.Of(o.home).Dial(name, addresses)
 	if err != nil {
 		return nil, &ClusterError{name, err}
 	}
-	return &cluster{name: name, client: c, admin: admin.New(c)}, nil
+	return &cluster{name: name, client: c, disconnect: disconnect, admin: admin.New(c)}, nil
 }
 
 // keep makes c the connection to its cluster.
 func (o *Operator) keep(c *cluster) {
 	if old := o.clusters[c.name]; old != nil {
-		old.client.Close()
+		old.disconnect()
 	}
 	o.clusters[c.name] = c
 }
@@ -76,7 +78,7 @@ func (o *Operator) connect(name string) (*cluster, error) {
 	if c := o.clusters[name]; c != nil && (c.table != nil || slices.Equal(c.dialed.Addresses, entry.Addresses)) {
 		return c, nil
 	}
-	if !known && name != o.home.Cluster() {
+	if !known && name != o.home.Name() {
 		return nil, refuse("federation %s has no cluster %q: its clusters are %q", o.federation, name, o.known.Names())
 	}
 	c, err := o.dial(name, entry.Addresses)
@@ -103,14 +105,14 @@ func (c *cluster) fetch(ctx context.Context, federation string) error {
 	case err != nil:
 		return c.wrap(err)
 	case table == nil && federation == "":
-		return refuse("cluster %s belongs to no federation: begin with `lockstep routes init`", c.client.Cluster())
+		return refuse("cluster %s belongs to no federation: begin with `lockstep routes init`", c.client.Name())
 	case table == nil:
 		return refuse("cluster %s has no routes, and serves every path: restart its nodes with the option federation: %s",
-			c.client.Cluster(), federation)
+			c.client.Name(), federation)
 	case federation != "" && table.Federation != federation:
 		return refuse("cluster %s belongs to federation %s, not to %s: check the address", table.Cluster, table.Federation, federation)
-	case table.Cluster != c.client.Cluster():
-		return refuse("cluster %s has the data of cluster %s: restore a backup under its own name", c.client.Cluster(), table.Cluster)
+	case table.Cluster != c.client.Name():
+		return refuse("cluster %s has the data of cluster %s: restore a backup under its own name", c.client.Name(), table.Cluster)
 	}
 	c.table, c.drain = table, drain
 	return nil
@@ -141,7 +143,7 @@ func (o *Operator) read(ctx context.Context, names ...string) ([]*cluster, error
 
 // begin learns of the federation from the home cluster.
 func (o *Operator) begin(ctx context.Context) error {
-	_, err := o.read(ctx, o.home.Cluster())
+	_, err := o.read(ctx, o.home.Name())
 	return err
 }
 
@@ -162,7 +164,7 @@ type Member struct {
 	Table *routes.Table
 	Drain admin.Drain
 	// Client talks to this cluster alone, until the Operator is closed.
-	Client *client.Client
+	Client *client.Cluster
 }
 
 // Survey asks all clusters for their tables, and changes nothing. It fails only if the home cluster does.

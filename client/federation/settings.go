@@ -22,7 +22,7 @@ type settings struct {
 	rules  []client.Rules
 }
 
-func readSettings(ctx context.Context, c *client.Client) (s settings, err error) {
+func readSettings(ctx context.Context, c *client.Cluster) (s settings, err error) {
 	s.access, err = admin.New(c).Access(ctx)
 	if err != nil {
 		return settings{}, err
@@ -112,7 +112,7 @@ func (o *Operator) copyToAll(ctx context.Context, s *Survey, opts SyncOptions) e
 func (o *Operator) copyToEmpty(ctx context.Context, all []*cluster, opts SyncOptions) error {
 	source := all[slices.IndexFunc(all, func(c *cluster) bool { return len(c.table.Routes) > 0 })]
 	for _, c := range all {
-		if c.table.Confirmed && (!source.table.Confirmed || c.name == o.home.Cluster()) {
+		if c.table.Confirmed && (!source.table.Confirmed || c.name == o.home.Name()) {
 			source = c
 		}
 	}

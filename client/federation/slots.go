@@ -18,7 +18,7 @@ func (o *Operator) Spread(ctx context.Context, namespace string) error {
 	if err != nil {
 		return err
 	}
-	owner, err := o.connect(cmp.Or(s.Routes.Find(namespace).Cluster, o.home.Cluster()))
+	owner, err := o.connect(cmp.Or(s.Routes.Find(namespace).Cluster, o.home.Name()))
 	if err != nil {
 		return err
 	}

@@ -24,12 +24,12 @@ import (
 // valid for the given time. No variable names a cluster.
 func clientMachine(t *testing.T, valid time.Duration) (flags string) {
 	t.Helper()
-	for _, name := range []string{client.EnvEndpoints, client.EnvCA, client.EnvCert, client.EnvKey, client.EnvData, client.EnvCluster} {
+	for _, name := range []string{locate.EnvEndpoints, locate.EnvCA, locate.EnvCert, locate.EnvKey, locate.EnvData, locate.EnvCluster} {
 		t.Setenv(name, "")
 	}
 	home := t.TempDir()
 	// The machine may have a file for all users.
-	t.Setenv(client.EnvConfig, filepath.Join(home, "client.yaml"))
+	t.Setenv(locate.EnvConfig, filepath.Join(home, "client.yaml"))
 	t.Chdir(home)
 	require.NoError(t, pki.Init("pki", "orders", certs.Validity{Now: time.Now(), For: time.Hour}))
 	authority, err := pki.Authority("pki")
@@ -165,6 +165,6 @@ func TestDataDirectoryBelongsToTheChosenCluster(t *testing.T) {
 	require.NoError(t, os.WriteFile("data/client/endpoints", []byte("127.0.0.1:9\n"), 0o600))
 	assert.Equal(t, "data", (&cli.Connector{Target: locate.Request{DataDir: "data"}}).Locate().DataDir)
 	assert.Empty(t, new(cli.Connector).Locate().DataDir, "the configuration file names another cluster")
-	t.Setenv(client.EnvConfig, os.DevNull)
+	t.Setenv(locate.EnvConfig, os.DevNull)
 	assert.Equal(t, "data", new(cli.Connector).Locate().DataDir)
 }

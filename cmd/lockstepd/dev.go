@@ -19,6 +19,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/cmd/lockstepd/internal/dev"
 	"lockstep/internal/launch"
+	"lockstep/internal/locate"
 	"lockstep/internal/settings"
 	"lockstep/internal/version"
 )
@@ -66,7 +67,7 @@ all of them until you move some. The others are called b, c and so on, and are i
 			return runDev(cmd.Context(), cfg, level.Value.String(), stdout)
 		},
 	}
-	cmd.Flags().StringVar(&cfg.Data, "data", cmp.Or(os.Getenv(client.EnvData), client.DefaultDataDir),
+	cmd.Flags().StringVar(&cfg.Data, "data", cmp.Or(os.Getenv(locate.EnvData), client.DefaultDataDir),
 		"directory for all files of the cluster ($LOCKSTEP_DATA)")
 	cmd.Flags().IntVar(&cfg.Nodes, "nodes", 0, "number of nodes of a new cluster, 1 to 9 (default 3)")
 	cmd.Flags().IntVar(&cfg.Clusters, "clusters", 0, "number of clusters, 1 to 8 (default: those that exist, or 1)")

@@ -110,7 +110,7 @@ func useLocks(t *testing.T, cl *client.Client) {
 	step(nil)
 	call(cl.ListLocks(ctx, "/").Collect())
 	call(cl.ListWaiters(ctx, "/").Collect())
-	call(cl.ListSessions(ctx).Collect())
+	call(cl.Home().ListSessions(ctx).Collect())
 	step(grant.Downgrade(ctx))
 	step(<-granted)
 	step(grant.Release(ctx))

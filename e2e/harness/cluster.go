@@ -171,7 +171,7 @@ func (c *Cluster) Spare(t testing.TB) *Node {
 	require.NoError(t, os.WriteFile(c.Layout().Config(n.Name), fmt.Appendf(nil,
 		"node: %s\ncluster: %s\nlisten: %s\ndata: data\noperators: [\"*\"]\ntls:\n  ca: ca.pem\n"+
 			"  certificate: node.pem\n  key: node-key.pem\nadmin:\n  listen: \"\"\n",
-		n.Name, c.status.Cluster(), n.Address), 0o600))
+		n.Name, c.status.Home().Name(), n.Address), 0o600))
 	c.Nodes = append(c.Nodes, n)
 	return n
 }

@@ -147,7 +147,7 @@ func loseAllVolumes(t *testing.T, r *release) {
 		spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}'`)
 	r.await(`$LOCKSTEP_E2E_BIN/lockstep backup inspect $(volume_of backups-lockstep-1) | grep /persistent`)
 	r.run("cp $(volume_of backups-lockstep-1)/*.backup $(volume_of offsite)")
-	epoch := w.holder.Epoch()
+	epoch := w.holder.Home().Epoch()
 
 	r.destroy("lockstep-{0,1,2}")
 	r.await("{ lockstep status || true; } | grep 'has existed before'")
@@ -158,7 +158,7 @@ func loseAllVolumes(t *testing.T, r *release) {
 	assert.Contains(t, r.run("claim=offsite; "+steps[1]), "Restored cluster lockstep")
 	r.requireVoters(3)
 	w.requireContinues()
-	assert.Greater(t, w.holder.Epoch(), epoch)
+	assert.Greater(t, w.holder.Home().Epoch(), epoch)
 	r.run("lockstep lock /persistent --try -- lockstep fail || [ $? = 75 ]")
 }
 

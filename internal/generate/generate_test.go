@@ -43,7 +43,7 @@ func TestFieldWithTwoTypesIsRefused(t *testing.T) {
 func TestMistakesAreRefused(t *testing.T) {
 	testenv.Slow(t, "compiles programs")
 	dirs := []string{
-		"api/lockstep/v1", "client", "client/admin", "engine", "engine/mode", "engine/logtime", "engine/queue", "engine/rights",
+		"api/lockstep/v1", "client", "client/admin", "client/inspect", "engine", "engine/mode", "engine/logtime", "engine/queue", "engine/rights",
 		"engine/routes", "nodes/wire",
 	}
 	for name, c := range map[string]struct{ file, old, new, want string }{

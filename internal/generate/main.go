@@ -102,9 +102,11 @@ func generate(root string) (map[string][]byte, error) {
 	client.copies()
 	add("client", client.imported(), &client.text)
 
-	admin := g.load("lockstep/client/admin")
-	admin.copies()
-	add("client/admin", admin.imported(), &admin.text)
+	for _, dir := range []string{"client/admin", "client/inspect"} {
+		p := g.load("lockstep/" + dir)
+		p.copies()
+		add(dir, p.imported(), &p.text)
+	}
 	return files, g.err
 }
 

@@ -4,16 +4,17 @@ import (
 	"fmt"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 	"lockstep/internal/quote"
 )
 
 // ago returns how much time has passed since a log time.
-func ago(x *client.Explanation, since client.LogTime) string {
+func ago(x *inspect.Explanation, since client.LogTime) string {
 	return span(x.Read.Passed(since, x.Lock.Now))
 }
 
 // Blocked says in a few words what blocks a request, as the end of a sentence about its lock.
-func Blocked(x *client.Explanation, w *client.ExplainedWaiter) string {
+func Blocked(x *inspect.Explanation, w *inspect.ExplainedWaiter) string {
 	ahead := ""
 	for _, b := range w.Blockers {
 		elsewhere := b.Path != x.Lock.Path || len(w.And) > 0
@@ -41,13 +42,13 @@ func Blocked(x *client.Explanation, w *client.ExplainedWaiter) string {
 }
 
 // leftLocked says since when a persistent lock has had no holder, and how to free it.
-func leftLocked(x *client.Explanation, g *client.GrantInfo) string {
+func leftLocked(x *inspect.Explanation, g *client.GrantInfo) string {
 	return fmt.Sprintf("has been locked for %s by a command that failed; "+
 		"when you have checked what it left behind: lockstep release %s --force", ago(x, g.SinceTime), quote.Arg(g.Path))
 }
 
 // Held says who holds a lock or what keeps it closed, or returns "" if it is free.
-func Held(x *client.Explanation) string {
+func Held(x *inspect.Explanation) string {
 	if len(x.Lock.Holders) == 0 && len(x.Lock.LockDelays) > 0 {
 		return fmt.Sprintf("%s has no holder, but stays closed until its lock delay ends %s",
 			x.Lock.Path, until(x.Lock.LockDelays[0].Until, x.Lock.Now))

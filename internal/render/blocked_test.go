@@ -6,41 +6,42 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 )
 
 func TestBlocked(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		by   client.Blocker
+		by   inspect.Blocker
 		and  []client.LockRequest
 		want string
 	}{
-		{"nothing", client.Blocker{}, nil, ""},
-		{"a holder", client.Blocker{Path: "/a/b", Holder: holder("/a/b", 7, nil)}, nil, ", which build@host has held for 1m"},
-		{"a lock above", client.Blocker{Path: "/a", Holder: holder("/a", 7, nil)}, nil, ", because build@host has held /a for 1m"},
+		{"nothing", inspect.Blocker{}, nil, ""},
+		{"a holder", inspect.Blocker{Path: "/a/b", Holder: holder("/a/b", 7, nil)}, nil, ", which build@host has held for 1m"},
+		{"a lock above", inspect.Blocker{Path: "/a", Holder: holder("/a", 7, nil)}, nil, ", because build@host has held /a for 1m"},
 		{
 			"one of several locks",
-			client.Blocker{Path: "/a/b", Holder: holder("/a/b", 7, nil)},
+			inspect.Blocker{Path: "/a/b", Holder: holder("/a/b", 7, nil)},
 			[]client.LockRequest{{Path: "/c"}},
 			", because build@host has held /a/b for 1m",
 		},
 		{
 			"left behind",
-			client.Blocker{Path: "/a/b", Holder: holder("/a/b", 0, nil)},
+			inspect.Blocker{Path: "/a/b", Holder: holder("/a/b", 0, nil)},
 			nil,
 			", which has been locked for 1m by a command that failed; when you have checked what it left behind: lockstep release /a/b --force",
 		},
 		{
 			"left behind above",
-			client.Blocker{Path: "/a", Holder: holder("/a", 0, nil)},
+			inspect.Blocker{Path: "/a", Holder: holder("/a", 0, nil)},
 			nil,
 			", because /a has been locked for 1m by a command that failed; when you have checked what it left behind: lockstep release /a --force",
 		},
-		{"who came first", client.Blocker{Path: "/a/b", Ahead: &client.WaiterInfo{Session: 7}}, nil, ", behind build@host"},
+		{"who came first", inspect.Blocker{Path: "/a/b", Ahead: &client.WaiterInfo{Session: 7}}, nil, ", behind build@host"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := client.ExplainedWaiter{WaiterInfo: client.WaiterInfo{Path: "/a/b", And: c.and}, Blockers: []client.Blocker{c.by}}
-			x := &client.Explanation{
+			w := inspect.ExplainedWaiter{WaiterInfo: client.WaiterInfo{Path: "/a/b", And: c.and}, Blockers: []inspect.Blocker{c.by}}
+			x := &inspect.Explanation{
 				Lock: client.LockInfo{Path: "/a/b", Now: 100 * second}, Sessions: []client.SessionInfo{{Session: 7, Label: "build@host"}},
 			}
 			assert.Equal(t, c.want, Blocked(x, &w))

@@ -7,6 +7,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/client/inspect"
 )
 
 // Explained is the output of `lockstep explain`.
@@ -16,22 +17,22 @@ type Explained struct {
 	Summary string `json:"summary"`
 	Order   string `json:"order"`
 	// Holders says who holds it, and the locks above and below that keep others from taking it exclusively.
-	Holders []client.DescribedHolder  `json:"holders"`
-	Waiters []client.DescribedRequest `json:"waiters"`
+	Holders []inspect.DescribedHolder  `json:"holders"`
+	Waiters []inspect.DescribedRequest `json:"waiters"`
 	// Do lists what an operator can do.
-	Do []client.Advice `json:"do"`
+	Do []inspect.Advice `json:"do"`
 	// Taken lists recent revocations of the lock and of those below it, newest first.
 	Taken []admin.HistoryRecord `json:"taken_away,omitempty"`
 	// Unknown is the reason why Taken may be incomplete.
 	Unknown string `json:"taken_away_unknown,omitempty"`
 	// Facts is the data from which the sentences were made.
-	Facts *client.Explanation `json:"facts"`
-	Read  client.ReadInfo     `json:"read"`
+	Facts *inspect.Explanation `json:"facts"`
+	Read  client.ReadInfo      `json:"read"`
 }
 
-// Explain prepares the answer of client.Client.Describe for printing.
-func Explain(x *client.Explanation) Explained {
-	d, facts := cmp.Or(x.Description, &client.Description{}), *x
+// Explain prepares the answer of inspect.Client.Describe for printing.
+func Explain(x *inspect.Explanation) Explained {
+	d, facts := cmp.Or(x.Description, &inspect.Description{}), *x
 	facts.Waiters, facts.Sessions = nonNil(x.Waiters), nonNil(x.Sessions)
 	return Explained{
 		Path: x.Lock.Path, Summary: d.Summary, Order: d.Order, Holders: nonNil(d.Holders), Waiters: nonNil(d.Requests), Do: nonNil(d.Advice),
@@ -40,7 +41,7 @@ func Explain(x *client.Explanation) Explained {
 }
 
 // holder prints the description of a grant, and adds the local time of day.
-func (p *page) holder(h *client.DescribedHolder, read *client.ReadInfo) {
+func (p *page) holder(h *inspect.DescribedHolder, read *client.ReadInfo) {
 	p.printf("   - %s\n     %s\n", h.Says, h.Outlook)
 	detail := func(name, text string) {
 		if text != "" {

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 )
 
 func holder(path string, session client.SessionID, more func(*client.GrantInfo)) *client.GrantInfo {
@@ -20,6 +21,6 @@ func holder(path string, session client.SessionID, more func(*client.GrantInfo))
 
 func TestEmptyListsOfAnExplanationAreNotNull(t *testing.T) {
 	var b bytes.Buffer
-	require.NoError(t, WriteExplained(&b, JSON, Explain(&client.Explanation{Lock: client.LockInfo{Path: "/a"}})))
+	require.NoError(t, WriteExplained(&b, JSON, Explain(&inspect.Explanation{Lock: client.LockInfo{Path: "/a"}})))
 	assert.NotContains(t, b.String(), "null")
 }

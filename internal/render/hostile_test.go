@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/client"
+	"lockstep/client/inspect"
 	"lockstep/internal/quote"
 )
 
@@ -30,11 +30,11 @@ var writers = map[string]any{
 	"WriteAccess": WriteAccess, "WriteAccessChange": WriteAccessChange, "WriteAccessTest": WriteAccessTest,
 	"WritePassword": WritePassword, "WritePasswords": WritePasswords,
 	"WriteBackup": WriteBackup, "WriteConfig": WriteConfig, "WriteEvent": WriteEvent, "WriteGap": WriteGap,
-	"WriteExplained": func(w io.Writer, f Format, x *client.Explanation) error {
+	"WriteExplained": func(w io.Writer, f Format, x *inspect.Explanation) error {
 		return WriteExplained(w, f, Explain(x))
 	},
-	"Held": func(w io.Writer, _ Format, x *client.Explanation) error { return Fprintf(w, "%s\n", Held(x)) },
-	"Blocked": func(w io.Writer, _ Format, x *client.Explanation, waiter *client.ExplainedWaiter) error {
+	"Held": func(w io.Writer, _ Format, x *inspect.Explanation) error { return Fprintf(w, "%s\n", Held(x)) },
+	"Blocked": func(w io.Writer, _ Format, x *inspect.Explanation, waiter *inspect.ExplainedWaiter) error {
 		return Fprintf(w, "%s\n", Blocked(x, waiter))
 	},
 	"WriteHistory": WriteHistory, "WriteLocks": WriteLocks, "WriteSessions": WriteSessions,

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 	"lockstep/internal/quote"
 )
 
@@ -50,7 +51,7 @@ func leaseEnds(g *client.GrantInfo, now client.LogTime) string {
 }
 
 // ifLeased continues a sentence about a grant with its end, if it belongs to a lease.
-func ifLeased(x *client.Explanation, g *client.GrantInfo) string {
+func ifLeased(x *inspect.Explanation, g *client.GrantInfo) string {
 	for i := range x.Sessions {
 		if s := &x.Sessions[i]; s.Session == g.Session && s.Lease {
 			return "; the lease " + leaseEnds(g, x.Lock.Now)

@@ -19,6 +19,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/client/inspect"
 	"lockstep/internal/access"
 	"lockstep/internal/locate"
 )
@@ -387,7 +388,7 @@ func TestTextsOfOthersAreHarmless(t *testing.T) {
 	var out bytes.Buffer
 	require.NoError(t, WriteSessions(&out, Table, Sessions{Sessions: sessions}))
 	assert.Equal(t, 2, strings.Count(out.String(), "\n"))
-	x := &client.Explanation{Sessions: sessions, Lock: client.LockInfo{Path: "/a", Holders: []client.GrantInfo{{Session: 11}}}}
+	x := &inspect.Explanation{Sessions: sessions, Lock: client.LockInfo{Path: "/a", Holders: []client.GrantInfo{{Session: 11}}}}
 	assert.Contains(t, Held(x), `eva\n\x1b[31m`)
 	assert.NotContains(t, out.String()+Held(x), "\x1b")
 }

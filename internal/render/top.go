@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 	"lockstep/internal/quote"
 )
 
@@ -141,7 +142,7 @@ type TopSession struct {
 }
 
 // AddLocks adds the locks of a search that t does not have yet.
-func (t *Top) AddLocks(found *client.FoundLocks) {
+func (t *Top) AddLocks(found *inspect.FoundLocks) {
 	t.Locks, t.Read = nonNil(t.Locks), found.Read
 	who, now := labelsOf(found.Sessions), found.Read.Now
 	for _, l := range found.Locks {

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 )
 
 func busy() Top {
@@ -19,7 +20,7 @@ func busy() Top {
 	}
 	t.Cluster.Nodes[0].Status.Clients = 12
 	t.Principals = NewUsage(&rights).Principals
-	found := client.FoundLocks{Sessions: append(sessions.Sessions, waiters.Sessions...), Read: waiters.Read}
+	found := inspect.FoundLocks{Sessions: append(sessions.Sessions, waiters.Sessions...), Read: waiters.Read}
 	found.Read.Now = waiters.Now
 	for _, l := range locks.Locks {
 		if w := waiters.Waiters[0]; w.Path == l.Path {

@@ -6,10 +6,11 @@ import (
 	"strings"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 )
 
 // WriteWaitGraph prints who waits for whom, as one tree for each first blocker. prefix is the requested prefix.
-func WriteWaitGraph(w io.Writer, f Format, g client.WaitGraph, prefix string) error {
+func WriteWaitGraph(w io.Writer, f Format, g inspect.WaitGraph, prefix string) error {
 	if f != Table {
 		g.Roots, g.Sessions = nonNil(g.Roots), nonNil(g.Sessions)
 		return documentWithTimes(w, f, g, g.Read.At)
@@ -55,7 +56,7 @@ type treeWriter struct {
 
 func (t treeWriter) since(then client.LogTime) string { return span(t.read.Passed(then, t.read.Now)) }
 
-func (t treeWriter) lock(l *client.BlockingLock) outline {
+func (t treeWriter) lock(l *inspect.BlockingLock) outline {
 	if l.Repeated {
 		return outline{text: l.Path + " again, which closes the cycle"}
 	}
@@ -72,7 +73,7 @@ func (t treeWriter) lock(l *client.BlockingLock) outline {
 	return o
 }
 
-func (t treeWriter) state(l *client.BlockingLock) string {
+func (t treeWriter) state(l *inspect.BlockingLock) string {
 	var holders []string
 	for i := range l.Holders {
 		h := &l.Holders[i]
@@ -97,7 +98,7 @@ func (t treeWriter) state(l *client.BlockingLock) string {
 }
 
 // request describes a request below the lock at path.
-func (t treeWriter) request(r *client.BlockedRequest, path string) outline {
+func (t treeWriter) request(r *inspect.BlockedRequest, path string) outline {
 	w := &r.Waiter
 	o := outline{text: t.who.of(w.Session) + " has waited " + t.since(w.SinceTime) + onlyIf(w.Path != path, " for "+w.Path)}
 	o.text += " (" + onlyIf(w.Converts != 0, "to convert to ") + w.Mode.String() + ")"

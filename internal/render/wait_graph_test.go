@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 )
 
 func TestWaitGraphIsATree(t *testing.T) {
@@ -15,15 +16,15 @@ func TestWaitGraphIsATree(t *testing.T) {
 	heldBy := func(id client.SessionID) []client.GrantInfo {
 		return []client.GrantInfo{{Session: id, Mode: client.ModeExclusive, SinceTime: minute}}
 	}
-	waits := func(id client.SessionID, path string, holds ...client.BlockingLock) []client.BlockedRequest {
-		return []client.BlockedRequest{{Waiter: client.WaiterInfo{Session: id, Path: path, Mode: client.ModeShared}, Holds: holds}}
+	waits := func(id client.SessionID, path string, holds ...inspect.BlockingLock) []inspect.BlockedRequest {
+		return []inspect.BlockedRequest{{Waiter: client.WaiterInfo{Session: id, Path: path, Mode: client.ModeShared}, Holds: holds}}
 	}
-	inner := client.BlockingLock{Path: "/b", Holders: heldBy(2), Waiters: 1}
-	inner.Requests = waits(1, "/b", client.BlockingLock{Path: "/a", Repeated: true})
-	g := client.WaitGraph{
+	inner := inspect.BlockingLock{Path: "/b", Holders: heldBy(2), Waiters: 1}
+	inner.Requests = waits(1, "/b", inspect.BlockingLock{Path: "/a", Repeated: true})
+	g := inspect.WaitGraph{
 		Read:     client.ReadInfo{Now: 5 * minute},
 		Sessions: []client.SessionInfo{{Session: 1, Label: "ci-7"}, {Session: 2, Label: "evil\n\x1b[2J"}},
-		Roots: []client.BlockingLock{
+		Roots: []inspect.BlockingLock{
 			{Path: "/a", Deadlock: true, Holders: heldBy(1), Waiters: 5, MoreRequests: 3, Requests: waits(2, "/a", inner)},
 			{Path: "/key", Holders: heldBy(0), Attempts: client.Attempts{Refused: 91, RefusedSince: 3 * minute}},
 			{Path: "/c/d", LockDelay: &client.LockDelayInfo{Until: 6 * minute}, Waiters: 1, Requests: waits(3, "/c")},

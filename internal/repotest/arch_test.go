@@ -43,6 +43,7 @@ var rules = []rule{
 	{"internal/configfile", []string{}, "it knows no options"},
 	{"internal/clientfile", []string{"transport", "internal/configfile"}, "it knows the format of one file, and no connection"},
 	{"internal/locate", []string{"transport", "internal/configfile", "internal/clientfile"}, "it finds a cluster and does not connect"},
+	{"client/internal/backend", []string{"api/..."}, "package client imports it"},
 	{"client/clienttest", []string{"client/...", "engine/...", "nodes/...", "transport/..."}, "it connects clients to real nodes, for tests"},
 	{
 		"client",

@@ -19,6 +19,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
 	"lockstep/client/clienttest"
+	"lockstep/client/inspect"
 	"lockstep/engine"
 	"lockstep/internal/tracecontext"
 	"lockstep/nodes/nodestest"
@@ -57,7 +58,7 @@ func (r recording) only(t *testing.T, id trace.TraceID, name string) sdk.ReadOnl
 
 func holderOf(t *testing.T, c *client.Client, path string) client.GrantInfo {
 	t.Helper()
-	x, err := c.Explain(t.Context(), path, 1)
+	x, err := inspect.New(c).Explain(t.Context(), path, 1)
 	require.NoError(t, err)
 	return x.Lock.Holders[0]
 }

@@ -76,7 +76,7 @@ func (c *process) idleSession(ctx context.Context, g *gate.Gate, s *client.Sessi
 	defer g.Pass()
 	idleness := w.deps.Inside.Idleness(len(w.nodes), 0 /* unhealed */, 1 /* connections */)
 	skip := func(name string) bool { // other sessions may be busy
-		return name == "client.Client" || name == "client.link" || name == "client.conn" || idleness.Skips(name)
+		return name == "client.Cluster" || name == "client.link" || name == "client.conn" || idleness.Skips(name)
 	}
 	measure := func(*machine) census.Counts { return census.Fields(skip, []any{s}, nil /* orphans */) }
 	// An inherited grant that was revoked is not among Grants, but remains until the takeover wait of one TTL has ended.

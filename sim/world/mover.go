@@ -106,7 +106,6 @@ func (w *World) runMover(ctx context.Context, m *mover, work func(context.Contex
 		return err
 	}
 	cfg := w.clientConfig()
-	cfg.OneCluster = true
 	ended := make(chan error, 1)
 	go func() { ended <- withOperator(ctx, cfg, deps, work) }()
 	select {

@@ -19,16 +19,16 @@ const maxRefusals = 3
 // lookupTimeout bounds the search for the addresses of a --cluster.
 const lookupTimeout = 3 * time.Second
 
-// AtOwner calls try with the client of the cluster that serves a path, and again whenever try returns [client.ReasonMoved].
-func AtOwner(ctx context.Context, c *client.Client, path string, try func(owner *client.Client) error) error {
+// AtOwner calls try with the cluster that serves a path, and again whenever try returns [client.ReasonMoved].
+func AtOwner(ctx context.Context, c *client.Client, path string, try func(owner *client.Cluster) error) error {
 	last, refusals := "", 0
 	for {
 		owner, err := c.For(ctx, path)
 		if err != nil {
 			return err
 		}
-		if owner.Cluster() != last {
-			last, refusals = owner.Cluster(), 0
+		if owner.Name() != last {
+			last, refusals = owner.Name(), 0
 		}
 		err = try(owner)
 		refusals++
@@ -47,7 +47,7 @@ func (conn *Connector) PerCluster(cmd *cobra.Command) *cobra.Command {
 // NoteCluster says that the command concerns only one cluster of a federation, unless the user has named that cluster.
 func (conn *Connector) NoteCluster(c *client.Client) {
 	if c.Federated() && conn.Target.Cluster == "" {
-		Output{Stderr: conn.log}.Notef("this concerns only cluster %s of the federation; --cluster chooses another one", c.Cluster())
+		Output{Stderr: conn.log}.Notef("this concerns only cluster %s of the federation; --cluster chooses another one", c.Home().Name())
 	}
 }
 

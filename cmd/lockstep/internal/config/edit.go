@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/clientfile"
 	"lockstep/internal/locate"
@@ -127,7 +126,7 @@ func readClusters(conn *cli.Connector) (*clientfile.Clusters, error) {
 
 // editFile applies change to the configuration file, and prints the summary that it returns.
 func editFile(conn *cli.Connector, out cli.Output, change func(*clientfile.Edit) (done string, err error)) error {
-	name := cmp.Or(conn.Target.ConfigFile, os.Getenv(client.EnvConfig), clientfile.User())
+	name := cmp.Or(conn.Target.ConfigFile, os.Getenv(locate.EnvConfig), clientfile.User())
 	if name == "" {
 		return cli.Usagef("lockstep config: this user has no home directory: specify the file with --config")
 	}

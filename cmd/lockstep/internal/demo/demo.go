@@ -32,12 +32,20 @@ type Demo struct {
 	stop     context.CancelCauseFunc
 	scenes   sync.WaitGroup
 	reported sync.Once
+
+	// cluster owns Root.
+	cluster *client.Cluster
 }
 
 // Run calls started, plays until ctx ends, and frees its locks. It rides out outages, and stops early only if another demo is
 // running or a right is missing. It returns why it has stopped.
 func (d *Demo) Run(ctx context.Context, started func()) error {
-	s, err := d.Client.NewSession(ctx, client.WithLabel(cli.Label("demo")), client.WithTTL(ttl))
+	cluster, err := d.Client.For(ctx, Root)
+	if err != nil {
+		return err
+	}
+	d.cluster = cluster
+	s, err := d.cluster.NewSession(ctx, client.WithLabel(cli.Label("demo")), client.WithTTL(ttl))
 	if err != nil {
 		return err
 	}
@@ -73,7 +81,7 @@ func (d *Demo) repeat(ctx context.Context, pause time.Duration, scene func(conte
 
 // as runs a function in a new session.
 func (d *Demo) as(ctx context.Context, label string, run func(*client.Session) error, opts ...client.SessionOption) error {
-	s, err := d.Client.NewSession(ctx, append(opts, client.WithLabel(label), client.WithTTL(ttl))...)
+	s, err := d.cluster.NewSession(ctx, append(opts, client.WithLabel(label), client.WithTTL(ttl))...)
 	if err != nil {
 		return err
 	}

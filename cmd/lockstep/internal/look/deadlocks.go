@@ -30,7 +30,7 @@ of the first owner was refused, so that the others could continue.` + cli.StaleH
 		if dot {
 			*read.Format = render.Table // DOT ignores the headings of clusters, which begin with #
 		}
-		return query.PrintAll(ctx, c, out, read, "/", func(c *client.Client, out cli.Output, format render.Format) error {
+		return query.PrintAll(ctx, c, out, read, "/", func(c *client.Cluster, out cli.Output, format render.Format) error {
 			var l render.Deadlocks
 			var err error
 			l.Deadlocks, l.Read, err = admin.New(c).ListDeadlocks(ctx, read.Options()...)

@@ -36,11 +36,7 @@ The demo needs the right "acquire" at /demo-shop, and frees its locks at the end
 				return err
 			}
 			defer c.Close()
-			owner, err := c.For(cmd.Context(), demo.Root)
-			if err != nil {
-				return err
-			}
-			d := demo.Demo{Client: owner, Connect: conn.Open, Notef: out.Notef}
+			d := demo.Demo{Client: c, Connect: conn.Open, Notef: out.Notef}
 			err = d.Run(cmd.Context(), func() {
 				_ = render.Fprintf(out.Stdout, "The demo runs until you press Ctrl-C. In another terminal, try:\n\n%s\n\n", render.Lines(demoHints))
 			})

@@ -8,6 +8,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/client/inspect"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/render"
 )
@@ -32,7 +33,7 @@ the last day, it also says who and why.` + cli.StaleHelp,
 	read := cli.AddReadFlags(conn, cmd)
 	cmd.Flags().IntVar(&limit, "waiters", 10, "how many waiting requests to explain, at most 100")
 	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
-		x, err := c.Describe(ctx, args[0], limit, read.Options()...)
+		x, err := inspect.New(c).Describe(ctx, args[0], limit, read.Options()...)
 		if err != nil {
 			return err
 		}

@@ -95,7 +95,7 @@ Without --action, it shows all except session-opened and session-ended.`,
 			return err
 		}
 		return errors.Join(writeHistory(out, *format, h,
-			render.HistoryView{Prefix: q.Prefix, Since: q.Since, Epoch: c.Epoch(), Zone: time.Local}),
+			render.HistoryView{Prefix: q.Prefix, Since: q.Since, Epoch: c.Home().Epoch(), Zone: time.Local}),
 			err)
 	}
 	return cmd

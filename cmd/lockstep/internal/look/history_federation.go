@@ -21,13 +21,13 @@ func searchHistory(ctx context.Context, c *client.Client, q admin.HistoryQuery) 
 		return nil, err
 	}
 	parts := make([]*admin.History, len(clusters))
-	errs := query.Each(clusters, func(i int, c *client.Client) (err error) {
+	errs := query.Each(clusters, func(i int, c *client.Cluster) (err error) {
 		parts[i], err = admin.New(c).History(ctx, q)
 		return err
 	})
 	all := &admin.History{Records: []admin.HistoryRecord{}}
 	for i, part := range parts {
-		name := clusters[i].Cluster()
+		name := clusters[i].Name()
 		if errs[i] != nil {
 			all.Nodes = append(all.Nodes, admin.HistoryNode{Node: "cluster " + name, Problem: "its search has failed"})
 			continue

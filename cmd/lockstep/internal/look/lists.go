@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/internal/render"
@@ -31,17 +32,17 @@ longest queue, and --sort age with the oldest grant.` + limitHelp + cli.StaleHel
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	flags, limit := cli.AddReadFlags(conn, cmd), addLimitFlag(cmd, out)
-	var search client.LockSearch
+	var search inspect.LockSearch
 	cmd.Flags().StringVar(&search.Path, "search", "", "only locks with this `TEXT` in their path")
 	cmd.Flags().StringVar(&search.Client, "client", "", "only locks of a holder or waiter with this `TEXT` in its label or principal")
 	cmd.Flags().StringVar(&search.Host, "host", "", "only locks of a holder or waiter with this `TEXT` in its host name or address")
 	cmd.Flags().Uint64Var((*uint64)(&search.Session), "session", 0, "only locks that the session or lease `N` holds or waits for")
-	order := render.OrderFlag(cmd, "path", "waiters", "age") // as client.LockOrder numbers them
+	order := render.OrderFlag(cmd, "path", "waiters", "age") // as inspect.LockOrder numbers them
 	cmd.RunE = conn.RunE(func(_ context.Context, c *client.Client, args []string) error {
 		ctx, options := flags.Paged(conn.Timeout)
-		searched := search != client.LockSearch{}
-		search.Prefix, search.Order, search.Limit = cli.Prefix(args), client.LockOrder(order()), limit.get(*flags.Format)
-		return query.PrintAll(ctx, c, out, flags, search.Prefix, func(c *client.Client, out cli.Output, format render.Format) error {
+		searched := search != inspect.LockSearch{}
+		search.Prefix, search.Order, search.Limit = cli.Prefix(args), inspect.LockOrder(order()), limit.get(*flags.Format)
+		return query.PrintAll(ctx, c, out, flags, search.Prefix, func(c *client.Cluster, out cli.Output, format render.Format) error {
 			l, err := query.Locks(ctx, c, search, options)
 			if err != nil {
 				return err
@@ -84,20 +85,20 @@ with at most a minute left. Texts match in any place and ignore case.` + limitHe
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	flags, limit := cli.AddReadFlags(conn, cmd), addLimitFlag(cmd, out)
-	var search client.SessionSearch
+	var search inspect.SessionSearch
 	cmd.Flags().StringVar(&search.Client, "client", "", "only those with this `TEXT` in their label or principal")
 	cmd.Flags().StringVar(&search.Host, "host", "", "only those with this `TEXT` in their host name or address")
 	cmd.Flags().BoolVar(&search.Ending, "ending", false, "only those that are about to end")
 	noLeases := cmd.Flags().Bool("no-leases", false, "list only sessions")
-	order := render.OrderFlag(cmd, "number", "remaining", "grants", "requests") // as client.SessionOrder numbers them
+	order := render.OrderFlag(cmd, "number", "remaining", "grants", "requests") // as inspect.SessionOrder numbers them
 	cmd.RunE = conn.RunE(func(_ context.Context, c *client.Client, args []string) error {
 		ctx, options := flags.Paged(conn.Timeout)
 		if *noLeases {
 			options = append(options, client.ReadWithoutLeases())
 		}
-		searched := search != client.SessionSearch{}
-		search.Order, search.Limit = client.SessionOrder(order()), limit.get(*flags.Format)
-		return query.PrintAll(ctx, c, out, flags, cli.Prefix(args), func(c *client.Client, out cli.Output, format render.Format) error {
+		searched := search != inspect.SessionSearch{}
+		search.Order, search.Limit = inspect.SessionOrder(order()), limit.get(*flags.Format)
+		return query.PrintAll(ctx, c, out, flags, cli.Prefix(args), func(c *client.Cluster, out cli.Output, format render.Format) error {
 			l, err := query.Sessions(ctx, c, cli.Prefix(args), search, options)
 			if err == nil && len(l.Sessions) == 0 {
 				err = checkReadAccess(ctx, c, options)
@@ -142,7 +143,7 @@ Large trees are cut, with counts of the rest. A terminal gets 20 trees, and othe
 		if *flags.Format == render.Table && cli.IsTerminal(out.Stdout) {
 			trees = terminalTrees
 		}
-		return query.PrintAll(ctx, c, out, flags, cli.Prefix(args), func(c *client.Client, out cli.Output, format render.Format) error {
+		return query.PrintAll(ctx, c, out, flags, cli.Prefix(args), func(c *client.Cluster, out cli.Output, format render.Format) error {
 			if *tree {
 				return printTrees(ctx, c, out, format, cli.Prefix(args), trees, flags.Options())
 			}
@@ -153,7 +154,7 @@ Large trees are cut, with counts of the rest. A terminal gets 20 trees, and othe
 				return err
 			}
 			l.Now = l.Read.Now
-			l.Sessions, err = c.FindSessions(ctx, render.Involved(nil, l.Waiters), flags.Options()...)
+			l.Sessions, err = inspect.New(c).FindSessions(ctx, render.Involved(nil, l.Waiters), flags.Options()...)
 			if err != nil {
 				return err
 			}
@@ -167,9 +168,9 @@ Large trees are cut, with counts of the rest. A terminal gets 20 trees, and othe
 const terminalTrees, maxTrees = 20, 500
 
 func printTrees(
-	ctx context.Context, c *client.Client, out cli.Output, format render.Format, prefix string, limit int, options []client.ReadOption,
+	ctx context.Context, c *client.Cluster, out cli.Output, format render.Format, prefix string, limit int, options []client.ReadOption,
 ) error {
-	g, err := c.WaitGraph(ctx, prefix, limit, options...)
+	g, err := inspect.New(c).WaitGraph(ctx, prefix, limit, options...)
 	if err != nil {
 		return err
 	}
@@ -184,7 +185,7 @@ func printTrees(
 
 // checkReadAccess returns an error if the client may read no path at all. Nodes send such a client empty lists of sessions and
 // deadlocks, but refuse to list locks.
-func checkReadAccess(ctx context.Context, c *client.Client, options []client.ReadOption) error {
+func checkReadAccess(ctx context.Context, c query.LockLister, options []client.ReadOption) error {
 	_, _, err := query.Lock(ctx, c, "/", options...)
 	return err
 }

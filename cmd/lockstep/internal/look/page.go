@@ -65,7 +65,7 @@ func servePage(ctx context.Context, conn *cli.Connector, out cli.Output, port ui
 // addressesOf returns the configured addresses and, unless the client must stay behind a proxy, those of the other members.
 func addressesOf(c *client.Client, found *locate.Found) []string {
 	addresses := slices.Clone(found.Endpoints)
-	for _, m := range c.Members() {
+	for _, m := range c.Home().Members() {
 		if found.OnlyEndpoints.Value != "true" && !slices.Contains(addresses, m.Address) {
 			addresses = append(addresses, m.Address)
 		}

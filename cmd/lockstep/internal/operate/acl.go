@@ -313,7 +313,7 @@ func checkRulePath(cmd *cobra.Command, path string) error {
 }
 
 // accessAsOperator returns the whole access control list, or an error for op if the client is not an operator.
-func accessAsOperator(ctx context.Context, c *client.Client, op string, options ...client.ReadOption) (*admin.Access, error) {
+func accessAsOperator(ctx context.Context, c client.Target, op string, options ...client.ReadOption) (*admin.Access, error) {
 	now, err := admin.New(c).Access(ctx, options...)
 	if err == nil && !now.Operator {
 		detail := fmt.Sprintf("%q is not an operator of this cluster", now.Principal)
@@ -331,7 +331,7 @@ func difference[T comparable](of, from []T) []T {
 }
 
 // losses predicts which principals would lose a right that they are using.
-func losses(ctx context.Context, c *client.Client, before, after admin.ACL) ([]access.Loss, error) {
+func losses(ctx context.Context, c *client.Cluster, before, after admin.ACL) ([]access.Loss, error) {
 	if slices.Equal(before.Rules, after.Rules) {
 		return nil, nil
 	}

@@ -37,15 +37,15 @@ func changeACL(ctx context.Context, conn *cli.Connector, out cli.Output, flags *
 	conn.Label = cli.Label("acl") // several people may share an operator's certificate
 	return changeEverywhere(ctx, conn, func(e *everywhere) error {
 		changes := make([]aclChange, len(e.clusters))
-		e.step(ctx, func(ctx context.Context, i int, c *client.Client) error {
-			changes[i] = aclChange{flags: flags, edit: edit, checksVersion: flags.version != 0 && c.Cluster() == e.client.Cluster()}
+		e.step(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
+			changes[i] = aclChange{flags: flags, edit: edit, checksVersion: flags.version != 0 && c.Name() == e.client.Home().Name()}
 			return changes[i].plan(ctx, c)
 		})
 		planned := errors.Join(e.errs...)
 		unchecked := slices.ContainsFunc(changes, func(c aclChange) bool { return c.checksVersion && c.now == nil })
 		refused := unchecked || errors.As(planned, new(*cli.Error))
 		if !refused && !flags.dryRun {
-			e.step(ctx, func(ctx context.Context, i int, c *client.Client) error { return changes[i].apply(ctx, c) })
+			e.step(ctx, func(ctx context.Context, i int, c *client.Cluster) error { return changes[i].apply(ctx, c) })
 		}
 		result := summarize(out, changes)
 		if errors.Is(e.err(), errLosses) {
@@ -81,7 +81,7 @@ func summarize(out cli.Output, changes []aclChange) render.AccessChange {
 }
 
 // plan finds out what would change.
-func (a *aclChange) plan(ctx context.Context, c *client.Client) error {
+func (a *aclChange) plan(ctx context.Context, c *client.Cluster) error {
 	now, err := accessAsOperator(ctx, c, "change rights")
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func (a *aclChange) plan(ctx context.Context, c *client.Client) error {
 }
 
 // apply makes the planned change. It starts over if somebody else has changed the list meanwhile.
-func (a *aclChange) apply(ctx context.Context, c *client.Client) error {
+func (a *aclChange) apply(ctx context.Context, c *client.Cluster) error {
 	for !access.Equal(a.now.ACL, a.next) {
 		err := admin.New(c).SetACL(ctx, a.next, a.now.Version, a.flags.yes)
 		if !errors.Is(err, client.ReasonValueChanged) {

@@ -81,7 +81,7 @@ func allNodes(ctx context.Context, c *client.Client) ([]render.Node, error) {
 		return nil, err
 	}
 	nodes := make([][]render.Node, len(clusters))
-	errs := query.Each(clusters, func(i int, c *client.Client) error {
+	errs := query.Each(clusters, func(i int, c *client.Cluster) error {
 		if err := query.Connect(ctx, c); err != nil {
 			return err
 		}

@@ -102,7 +102,7 @@ Exit codes: 0 the backup is complete, 69 no node could send it.`,
 				return err
 			}
 			defer c.Close()
-			cluster, write = c.Cluster(), func(w io.Writer) error {
+			cluster, write = c.Home().Name(), func(w io.Writer) error {
 				progress := &progressWriter{to: w, out: out, terminal: cli.IsTerminal(out.Stderr), began: time.Now()}
 				defer progress.end()
 				return admin.New(c).Backup(cmd.Context(), progress)

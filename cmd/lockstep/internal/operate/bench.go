@@ -134,7 +134,7 @@ func startCluster(ctx context.Context, conn *cli.Connector, out cli.Output, bina
 	conn.Target = locate.Request{
 		DataDir: data, Cluster: conn.Target.Cluster, ConfigFile: conn.Target.ConfigFile, Transport: conn.Target.Transport,
 	}
-	for _, name := range []string{client.EnvEndpoints, client.EnvCA, client.EnvCert, client.EnvKey} {
+	for _, name := range []string{locate.EnvEndpoints, locate.EnvCA, locate.EnvCert, locate.EnvKey} {
 		_ = os.Unsetenv(name) // they point to another cluster
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)

@@ -16,7 +16,7 @@ import (
 func completeMember(conn *cli.Connector) cobra.CompletionFunc {
 	return cli.FirstOnly(func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return cli.Complete(conn, cmd, func(_ context.Context, c *client.Client) (names []cobra.Completion) {
-			for _, m := range c.Members() {
+			for _, m := range c.Home().Members() {
 				names = append(names, cobra.CompletionWithDesc(m.Node, m.Address))
 			}
 			return names

@@ -18,7 +18,7 @@ import (
 type everywhere struct {
 	// client follows the routes.
 	client   *client.Client
-	clusters []*client.Client
+	clusters []*client.Cluster
 	// errs has the error of each cluster. A cluster with an error takes no further step.
 	errs    []error
 	timeout time.Duration
@@ -36,10 +36,10 @@ func changeEverywhere(ctx context.Context, conn *cli.Connector, change func(*eve
 }
 
 // step calls do concurrently for the clusters that have not failed.
-func (e *everywhere) step(ctx context.Context, do func(ctx context.Context, i int, c *client.Client) error) {
+func (e *everywhere) step(ctx context.Context, do func(ctx context.Context, i int, c *client.Cluster) error) {
 	ctx, cancel := context.WithTimeout(ctx, e.timeout)
 	defer cancel()
-	for i, err := range query.Each(e.clusters, func(i int, c *client.Client) error {
+	for i, err := range query.Each(e.clusters, func(i int, c *client.Cluster) error {
 		if e.errs[i] != nil {
 			return nil //nolint:nilerr // its first error stays
 		}
@@ -59,9 +59,9 @@ func (e *everywhere) err() error {
 	var done, failed []string
 	for i, c := range e.clusters {
 		if e.errs[i] == nil {
-			done = append(done, c.Cluster())
+			done = append(done, c.Name())
 		} else {
-			failed = append(failed, c.Cluster())
+			failed = append(failed, c.Name())
 		}
 	}
 	if len(done) == 0 || len(failed) == 0 {

@@ -48,7 +48,7 @@ example in another region. "lockstep members promote" gives it a vote later.` + 
 		}
 		change := func(ctx context.Context, c *client.Client) ([]admin.MemberInfo, string, error) {
 			members, err := add(admin.New(c), ctx, node, address)
-			return members, node + " is now a member of cluster " + c.Cluster() +
+			return members, node + " is now a member of cluster " + c.Home().Name() +
 				", " + vote + ". " + startInstructions(c, node, address), err
 		}
 		return changeAndWait(cmd.Context(), conn, out, node, goal, *noWait, change)
@@ -61,7 +61,7 @@ func startInstructions(c *client.Client, node, address string) string {
 	return fmt.Sprintf(`Start it on an empty data directory, without --members:
   lockstepd serve --node %[1]s --cluster %[2]s --listen %[3]s --data DIR \
     --tls-ca ca.pem --tls-certificate node.pem --tls-key node-key.pem --operators NAMES
-To issue its certificate, see "lockstepd certs node --help".`, node, c.Cluster(), address)
+To issue its certificate, see "lockstepd certs node --help".`, node, c.Home().Name(), address)
 }
 
 func promoteMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -127,7 +127,7 @@ func changeCommand(
 		if err != nil {
 			return changeError(err)
 		}
-		err = render.Fprintf(out.Stdout, done, args[0], c.Cluster())
+		err = render.Fprintf(out.Stdout, done, args[0], c.Home().Name())
 		if err != nil {
 			return err
 		}
@@ -219,7 +219,7 @@ wrong. If these nodes are down on purpose, add --force.`,
 				return render.Fprintf(out.Stdout,
 					`Cluster %s expects %s at %s now. Start it there with its data directory, and with this address as "advertise".
 Correct the endpoints in the configuration of clients, too. Running clients find it automatically.
-`, c.Cluster(), node, address)
+`, c.Home().Name(), node, address)
 			})
 		},
 	}
@@ -244,7 +244,7 @@ returns when the new leader serves. Locks, waiting requests and sessions are not
 			}
 			for _, m := range members {
 				if m.Leader {
-					err = render.Fprintf(out.Stdout, "%s leads cluster %s.\n", m.Node, c.Cluster())
+					err = render.Fprintf(out.Stdout, "%s leads cluster %s.\n", m.Node, c.Home().Name())
 				}
 			}
 			return err

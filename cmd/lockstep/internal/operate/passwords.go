@@ -137,7 +137,7 @@ func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, for
 
 // copyPassword gives the other clusters a password of the one with the index source.
 func copyPassword(ctx context.Context, e *everywhere, source int, id string) {
-	e.step(ctx, func(ctx context.Context, i int, c *client.Client) error {
+	e.step(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
 		if i == source {
 			return nil
 		}
@@ -221,7 +221,7 @@ func changePasswords(conn *cli.Connector, cmd *cobra.Command, change func(*every
 	conn.Label = cli.Label("passwords") // several people may share an operator's certificate
 	return changeEverywhere(cmd.Context(), conn, func(e *everywhere) error {
 		lists := make([]*admin.Access, len(e.clusters))
-		e.step(cmd.Context(), func(ctx context.Context, i int, c *client.Client) (err error) {
+		e.step(cmd.Context(), func(ctx context.Context, i int, c *client.Cluster) (err error) {
 			lists[i], err = accessAsOperator(ctx, c, cmd.Name()+" password")
 			return err
 		})
@@ -242,7 +242,7 @@ func changePassword(
 	}
 	return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
 		results := make([]render.Password, len(lists))
-		e.step(cmd.Context(), func(ctx context.Context, i int, c *client.Client) (err error) {
+		e.step(cmd.Context(), func(ctx context.Context, i int, c *client.Cluster) (err error) {
 			if has(lists[i]) || !slices.ContainsFunc(lists, has) { // if none has it, the clusters say so
 				results[i], err = change(ctx, admin.New(c), lists[i].ACL)
 			}

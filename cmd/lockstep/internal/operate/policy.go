@@ -107,8 +107,8 @@ func setRules(ctx context.Context, e *everywhere, out cli.Output, path string, r
 		return err
 	}
 	for _, ofOwners := range []bool{true, false} {
-		e.step(ctx, func(ctx context.Context, _ int, c *client.Client) error {
-			if slices.ContainsFunc(owners, func(owner *client.Client) bool { return owner.Cluster() == c.Cluster() }) != ofOwners {
+		e.step(ctx, func(ctx context.Context, _ int, c *client.Cluster) error {
+			if slices.ContainsFunc(owners, func(owner *client.Cluster) bool { return owner.Name() == c.Name() }) != ofOwners {
 				return nil
 			}
 			session, err := c.NewSession(ctx, client.WithLabel(cli.Label("policy")))

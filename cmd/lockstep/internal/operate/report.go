@@ -149,7 +149,7 @@ func fetchReports(ctx context.Context, conn *cli.Connector, out cli.Output) ([]n
 }
 
 func askMembers(ctx context.Context, c *client.Client) []nodeReport {
-	members := c.Members()
+	members := c.Home().Members()
 	nodes := make([]nodeReport, len(members))
 	var fetching sync.WaitGroup
 	for i, m := range members {
@@ -165,7 +165,7 @@ func askMembers(ctx context.Context, c *client.Client) []nodeReport {
 // askEndpoints appends the answers at the configured endpoints, which may be tunnels or load balancers.
 func askEndpoints(ctx context.Context, c *client.Client, endpoints []string, nodes []nodeReport) []nodeReport {
 	for _, endpoint := range endpoints {
-		if slices.ContainsFunc(c.Members(), func(m client.Member) bool { return m.Address == endpoint }) {
+		if slices.ContainsFunc(c.Home().Members(), func(m client.Member) bool { return m.Address == endpoint }) {
 			continue
 		}
 		files, err := fetchReport(ctx, c, endpoint)

@@ -55,7 +55,7 @@ Exit codes: 0 success; 69 a cluster does not answer or is not confirmed, or a ra
 		case r.format != render.Table:
 			return render.WriteRoutes(out.Stdout, r.format, render.NewRoutes(new(federation.Survey), "/", cli.Message))
 		}
-		out.Notef("cluster %s serves all paths alone; docs/scaling.md says when and how to divide them", r.client.Cluster())
+		out.Notef("cluster %s serves all paths alone; docs/scaling.md says when and how to divide them", r.client.Home().Name())
 		return nil
 	})
 	cmd.AddCommand(initRoutesCommand(conn, out), addClusterCommand(conn, out), spreadCommand(conn, out), moveCommand(conn, out),

@@ -52,7 +52,7 @@ first, so it needs --first. If that is wrong, two clusters grant the same locks.
 			return err
 		}
 		if table == nil {
-			defer out.Notef("next, set `federation: %s` on all nodes of %s, and restart them one by one", args[0], r.client.Cluster())
+			defer out.Notef("next, set `federation: %s` on all nodes of %s, and restart them one by one", args[0], r.client.Home().Name())
 		}
 		return r.show(ctx, "/")
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client/federation"
+	"lockstep/client/inspect"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/engine/routes"
 	"lockstep/internal/phrase"
@@ -174,7 +175,7 @@ func (r *routesRun) findHolders(ctx context.Context, step *render.MoveStep) {
 	}
 	for _, m := range s.Clusters {
 		if m.Name == step.From && m.Err == nil {
-			step.Sessions, _ = m.Client.FindSessions(ctx, render.Involved(step.State.Locks, nil))
+			step.Sessions, _ = inspect.New(m.Client).FindSessions(ctx, render.Involved(step.State.Locks, nil))
 		}
 	}
 }

@@ -74,7 +74,7 @@ If several clusters divide the paths, it covers all of them, except with --wait.
 			explainMoves(ctx, c, &cluster)
 			asking.Wait()
 			if federation != nil {
-				cluster.Cluster = c.Cluster() // also if no node answers
+				cluster.Cluster = c.Home().Name() // also if no node answers
 				cluster.Federation = federation
 				cluster.CheckOptions()
 			}
@@ -107,7 +107,7 @@ If several clusters divide the paths, it covers all of them, except with --wait.
 
 // explainMoves marks unreachable nodes that are still connected to the leader, for example from a new address. The leader
 // itself may be unreachable from here, and answer through another node.
-func explainMoves(ctx context.Context, c *client.Client, cluster *render.Cluster) {
+func explainMoves(ctx context.Context, c client.Target, cluster *render.Cluster) {
 	if len(cluster.SplitBrain) > 0 {
 		return // nodes may be unreachable because this client has met a rival cluster
 	}

@@ -32,7 +32,7 @@ func federationStatus(ctx context.Context, c *client.Client, timeout time.Durati
 		}
 		f.Name, f.Findings = routes.Federation, routes.Findings
 	})
-	others := slices.DeleteFunc(clusters, func(other *client.Client) bool { return other.Cluster() == c.Cluster() })
+	others := slices.DeleteFunc(clusters, func(other *client.Cluster) bool { return other.Name() == c.Home().Name() })
 	f.Others = make([]render.Cluster, len(others))
 	for i, other := range others {
 		asking.Go(func() { f.Others[i] = otherStatus(ctx, other, timeout) })
@@ -48,12 +48,12 @@ func unknownRoutes(err error) admin.Finding {
 	}
 }
 
-func otherStatus(ctx context.Context, c *client.Client, timeout time.Duration) render.Cluster {
+func otherStatus(ctx context.Context, c *client.Cluster, timeout time.Duration) render.Cluster {
 	if err := query.Connect(ctx, c); err != nil {
-		return render.Cluster{Cluster: c.Cluster(), Nodes: []render.Node{}, Problem: cli.Message(err)}
+		return render.Cluster{Cluster: c.Name(), Nodes: []render.Node{}, Problem: cli.Message(err)}
 	}
 	cluster := render.NewCluster(query.NodesWithin(ctx, c, timeout))
-	cluster.Cluster = c.Cluster()
+	cluster.Cluster = c.Name()
 	explainMoves(ctx, c, &cluster)
 	cluster.Warnings = append(cluster.HealthWarnings(), cluster.Expiries(time.Now())...)
 	return cluster

@@ -29,8 +29,8 @@ func awaitReady(
 		}
 		missing = absentMembers(members)
 		if len(missing) == 0 { // otherwise a lost node would delay every poll
-			nodes := query.Statuses(ctx, c, nodesOf(members), timeout)
-			query.AskThroughEndpoint(ctx, c, nodes, timeout)
+			nodes := query.Statuses(ctx, c.Home(), nodesOf(members), timeout)
+			query.AskThroughEndpoint(ctx, c.Home(), nodes, timeout)
 			cluster = render.NewCluster(nodes)
 			if goal == (client.Position{}) {
 				goal = cluster.Position()
@@ -47,11 +47,11 @@ func awaitReady(
 			return cluster, missing, nil
 		}
 	}
-	return render.NewCluster(query.NodesWithin(ctx, c, timeout)), missing, nil
+	return render.NewCluster(query.NodesWithin(ctx, c.Home(), timeout)), missing, nil
 }
 
 // leaderMembers returns the members that the leader lists, or an error if no leader answers.
-func leaderMembers(ctx context.Context, c *client.Client) ([]admin.MemberInfo, error) {
+func leaderMembers(ctx context.Context, c client.Target) ([]admin.MemberInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, query.StatusTimeout)
 	defer cancel()
 	return admin.New(c).ListMembers(ctx)

@@ -15,7 +15,7 @@ import (
 )
 
 // Owners returns the clusters that may have locks at or below a prefix: the one that serves it, or else all.
-func Owners(ctx context.Context, c *client.Client, prefix string, options ...client.ReadOption) ([]*client.Client, error) {
+func Owners(ctx context.Context, c *client.Client, prefix string, options ...client.ReadOption) ([]*client.Cluster, error) {
 	all, err := c.Clusters(ctx)
 	if err != nil || len(all) == 1 || prefix == "/" || isSpread(ctx, all, prefix) {
 		return all, err
@@ -28,15 +28,15 @@ func Owners(ctx context.Context, c *client.Client, prefix string, options ...cli
 		return all, nil
 	}
 	owner, err := c.In(read.Cluster)
-	return []*client.Client{owner}, err
+	return []*client.Cluster{owner}, err
 }
 
 // isSpread asks all clusters whether a prefix is a spread namespace, and waits only for the first answer.
-func isSpread(ctx context.Context, all []*client.Client, prefix string) bool {
+func isSpread(ctx context.Context, all []*client.Cluster, prefix string) bool {
 	ctx, answered := context.WithCancel(ctx)
 	defer answered()
 	spread := make([]bool, len(all))
-	Each(all, func(i int, c *client.Client) error {
+	Each(all, func(i int, c *client.Cluster) error {
 		table, _, err := admin.New(c).Routes(ctx, client.ReadStale(client.AnyAge))
 		if table != nil && table.Confirmed {
 			spread[i] = table.Routes.IsSpread(prefix)
@@ -49,14 +49,14 @@ func isSpread(ctx context.Context, all []*client.Client, prefix string) bool {
 
 // Each calls ask for all clusters concurrently, and returns their errors in the same order. If there are several clusters, each error
 // names its own.
-func Each(clusters []*client.Client, ask func(i int, c *client.Client) error) []error {
+func Each(clusters []*client.Cluster, ask func(i int, c *client.Cluster) error) []error {
 	errs := make([]error, len(clusters))
 	var asking sync.WaitGroup
 	for i, c := range clusters {
 		asking.Go(func() {
 			errs[i] = ask(i, c)
 			if errs[i] != nil && len(clusters) > 1 {
-				errs[i] = &federation.ClusterError{Cluster: c.Cluster(), Err: errs[i]}
+				errs[i] = &federation.ClusterError{Cluster: c.Name(), Err: errs[i]}
 			}
 		})
 	}
@@ -65,7 +65,7 @@ func Each(clusters []*client.Client, ask func(i int, c *client.Client) error) []
 }
 
 // Printer prints what one cluster has. It may return a [render.EmptyError].
-type Printer func(c *client.Client, out cli.Output, format render.Format) error
+type Printer func(c *client.Cluster, out cli.Output, format render.Format) error
 
 // PrintAll prints what the Owners of a prefix have. It prints the parts of those that answer, and returns the errors of the others.
 func PrintAll(ctx context.Context, c *client.Client, out cli.Output, flags *cli.ReadFlags, prefix string, printOne Printer) error {
@@ -81,8 +81,8 @@ func PrintAll(ctx context.Context, c *client.Client, out cli.Output, flags *cli.
 		format = render.JSON // for render.WriteParts
 	}
 	parts, notes := make([]render.Part, len(clusters)), make([]bytes.Buffer, len(clusters))
-	errs := Each(clusters, func(i int, c *client.Client) error {
-		parts[i].Cluster = c.Cluster()
+	errs := Each(clusters, func(i int, c *client.Cluster) error {
+		parts[i].Cluster = c.Name()
 		return printOne(c, cli.Output{Stdout: &parts[i].Output, Stderr: &notes[i]}, format)
 	})
 	var failed, exit error
@@ -114,7 +114,7 @@ func PrintAll(ctx context.Context, c *client.Client, out cli.Output, flags *cli.
 }
 
 // Connect waits until the client of a cluster knows its members.
-func Connect(ctx context.Context, c *client.Client) error {
+func Connect(ctx context.Context, c *client.Cluster) error {
 	if len(c.Members()) > 0 {
 		return nil
 	}

@@ -20,12 +20,12 @@ import (
 const StatusTimeout = 4 * time.Second
 
 // Nodes requests the status of all nodes.
-func Nodes(ctx context.Context, c *client.Client) []render.Node {
+func Nodes(ctx context.Context, c *client.Cluster) []render.Node {
 	return NodesWithin(ctx, c, StatusTimeout)
 }
 
 // NodesWithin is like Nodes, with a timeout for each node.
-func NodesWithin(ctx context.Context, c *client.Client, timeout time.Duration) []render.Node {
+func NodesWithin(ctx context.Context, c *client.Cluster, timeout time.Duration) []render.Node {
 	members := c.Members()
 	if len(members) == 0 { // the node that answers knows no members
 		if status, err := admin.New(c).Status(ctx, ""); err == nil {
@@ -57,7 +57,7 @@ func NodesWithin(ctx context.Context, c *client.Client, timeout time.Duration) [
 }
 
 // Statuses requests the status of the given members concurrently.
-func Statuses(ctx context.Context, c *client.Client, members []client.Member, timeout time.Duration) []render.Node {
+func Statuses(ctx context.Context, c *client.Cluster, members []client.Member, timeout time.Duration) []render.Node {
 	nodes := make([]render.Node, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
@@ -84,7 +84,7 @@ func Statuses(ctx context.Context, c *client.Client, members []client.Member, ti
 
 // AskThroughEndpoint adds the status of the nodes that are silent at their own addresses, as far as the node that the client is
 // connected to can get it. The endpoint may be a tunnel or a proxy. It takes a small part of the timeout for each node.
-func AskThroughEndpoint(ctx context.Context, c *client.Client, nodes []render.Node, timeout time.Duration) {
+func AskThroughEndpoint(ctx context.Context, c *client.Cluster, nodes []render.Node, timeout time.Duration) {
 	if !slices.ContainsFunc(nodes, Silent) {
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 	"lockstep/internal/render"
 )
 
@@ -16,9 +17,9 @@ const largestPage = 10_000
 
 // Locks returns the first s.Limit locks that a search finds, or all of them if that is 0. A node sorts them if they fit into one
 // answer. Otherwise Locks reads all by path and sorts them itself: only in that order does no lock move between pages.
-func Locks(ctx context.Context, c *client.Client, s client.LockSearch, options []client.ReadOption) (render.Locks, error) {
+func Locks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, options []client.ReadOption) (render.Locks, error) {
 	if s.Limit > 0 && s.Limit <= largestPage {
-		found, err := c.SearchLocks(ctx, s, options...)
+		found, err := inspect.New(c).SearchLocks(ctx, s, options...)
 		if err != nil {
 			return render.Locks{}, err
 		}
@@ -33,19 +34,19 @@ func Locks(ctx context.Context, c *client.Client, s client.LockSearch, options [
 	l.Total = uint64(len(l.Locks))
 	sortLocks(l.Locks, s.Order)
 	l.Locks, l.Read.More = first(l.Locks, s.Limit)
-	l.Sessions, err = c.FindSessions(ctx, render.Involved(l.Locks, nil), options...)
+	l.Sessions, err = inspect.New(c).FindSessions(ctx, render.Involved(l.Locks, nil), options...)
 	return l, err
 }
 
 // allLocks returns all matches by path, with all their holders.
-func allLocks(ctx context.Context, c *client.Client, s client.LockSearch, options []client.ReadOption) (l render.Locks, err error) {
-	if s == (client.LockSearch{Prefix: s.Prefix, Limit: s.Limit}) { // a plain listing costs the node less
+func allLocks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, options []client.ReadOption) (l render.Locks, err error) {
+	if s == (inspect.LockSearch{Prefix: s.Prefix, Limit: s.Limit}) { // a plain listing costs the node less
 		l.Locks, err = Collect(c.ListLocks(ctx, s.Prefix, options...), &l.Read)
 		return l, err
 	}
-	s.Order, s.Limit = client.LocksByPath, largestPage
+	s.Order, s.Limit = inspect.LocksByPath, largestPage
 	for more := true; more; more = l.Read.More {
-		found, err := c.SearchLocks(ctx, s, options...)
+		found, err := inspect.New(c).SearchLocks(ctx, s, options...)
 		if err != nil {
 			return l, err
 		}
@@ -65,8 +66,8 @@ func allLocks(ctx context.Context, c *client.Client, s client.LockSearch, option
 }
 
 // sortLocks brings locks from the order of their paths into that by waiters or by age.
-func sortLocks(locks []client.LockInfo, order client.LockOrder) {
-	if order == client.LocksByPath {
+func sortLocks(locks []client.LockInfo, order inspect.LockOrder) {
+	if order == inspect.LocksByPath {
 		return
 	}
 	heldSince := func(l *client.LockInfo) client.LogTime {
@@ -77,7 +78,7 @@ func sortLocks(locks []client.LockInfo, order client.LockOrder) {
 	}
 	slices.SortFunc(locks, func(a, b client.LockInfo) int {
 		demand := 0
-		if order == client.LocksByWaiters {
+		if order == inspect.LocksByWaiters {
 			demand = cmp.Or(cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(b.Attempts.Refused, a.Attempts.Refused))
 		}
 		return cmp.Or(demand, cmp.Compare(heldSince(&a), heldSince(&b)), cmp.Compare(a.Path, b.Path))
@@ -94,10 +95,10 @@ func first[T any](items []T, limit int) (kept []T, more bool) {
 
 // Sessions is like Locks. Unless prefix is "/", it returns only sessions that hold or wait for a lock at or below it.
 func Sessions(
-	ctx context.Context, c *client.Client, prefix string, s client.SessionSearch, options []client.ReadOption,
+	ctx context.Context, c *client.Cluster, prefix string, s inspect.SessionSearch, options []client.ReadOption,
 ) (render.Sessions, error) {
 	if prefix == "/" && s.Limit > 0 && s.Limit <= largestPage {
-		found, err := c.SearchSessions(ctx, s, options...)
+		found, err := inspect.New(c).SearchSessions(ctx, s, options...)
 		if err != nil {
 			return render.Sessions{}, err
 		}
@@ -116,9 +117,9 @@ func Sessions(
 
 // allSessions returns all matches by number.
 func allSessions(
-	ctx context.Context, c *client.Client, prefix string, s client.SessionSearch, options []client.ReadOption,
+	ctx context.Context, c *client.Cluster, prefix string, s inspect.SessionSearch, options []client.ReadOption,
 ) (l render.Sessions, err error) {
-	filtered := s != client.SessionSearch{Order: s.Order, Limit: s.Limit}
+	filtered := s != inspect.SessionSearch{Order: s.Order, Limit: s.Limit}
 	switch {
 	case prefix == "/" && filtered:
 		return matchingSessions(ctx, c, s, options)
@@ -136,7 +137,7 @@ func allSessions(
 	}
 	involved := render.Involved(locks, waiters)
 	if !filtered {
-		l.Sessions, err = c.FindSessions(ctx, involved, options...)
+		l.Sessions, err = inspect.New(c).FindSessions(ctx, involved, options...)
 		return l, err
 	}
 	slices.Sort(involved)
@@ -148,11 +149,11 @@ func allSessions(
 	return l, err
 }
 
-func matchingSessions(ctx context.Context, c *client.Client, s client.SessionSearch, options []client.ReadOption) (render.Sessions, error) {
+func matchingSessions(ctx context.Context, c *client.Cluster, s inspect.SessionSearch, options []client.ReadOption) (render.Sessions, error) {
 	var l render.Sessions
-	s.Order, s.Limit = client.SessionsByNumber, largestPage
+	s.Order, s.Limit = inspect.SessionsByNumber, largestPage
 	for {
-		found, err := c.SearchSessions(ctx, s, options...)
+		found, err := inspect.New(c).SearchSessions(ctx, s, options...)
 		if err != nil {
 			return l, err
 		}
@@ -164,13 +165,13 @@ func matchingSessions(ctx context.Context, c *client.Client, s client.SessionSea
 	}
 }
 
-func compareSessions(a, b *client.SessionInfo, order client.SessionOrder) int {
+func compareSessions(a, b *client.SessionInfo, order inspect.SessionOrder) int {
 	switch {
-	case order == client.SessionsByNumber:
+	case order == inspect.SessionsByNumber:
 		return 0
-	case order == client.SessionsByGrants:
+	case order == inspect.SessionsByGrants:
 		return cmp.Or(cmp.Compare(b.Grants, a.Grants), cmp.Compare(b.Waiters, a.Waiters))
-	case order == client.SessionsByRequests:
+	case order == inspect.SessionsByRequests:
 		return cmp.Compare(b.Requests, a.Requests)
 	case a.Ending == b.Ending:
 		return cmp.Compare(remaining(a), remaining(b))

@@ -10,6 +10,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/clienttest"
+	"lockstep/client/inspect"
 	"lockstep/nodes/nodestest"
 )
 
@@ -32,10 +33,10 @@ func TestWholeListsLackNothingAndHaveTheOrderOfTheNode(t *testing.T) {
 		_, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: "/own/99"}, client.WithWait(0))
 		require.ErrorIs(t, err, client.ErrHeld)
 
-		for _, order := range []client.LockOrder{client.LocksByPath, client.LocksByWaiters, client.LocksByAge} {
+		for _, order := range []inspect.LockOrder{inspect.LocksByPath, inspect.LocksByWaiters, inspect.LocksByAge} {
 			var paths [3][]string
 			for i, limit := range []int{20, 290, 0} {
-				l, err := Locks(t.Context(), c, client.LockSearch{Client: "JOB", Order: order, Limit: limit}, nil)
+				l, err := Locks(t.Context(), c.Home(), inspect.LockSearch{Client: "JOB", Order: order, Limit: limit}, nil)
 				require.NoError(t, err)
 				require.Equal(t, []any{uint64(leases + 1), limit != 0}, []any{l.Total, l.Read.More})
 				for _, lock := range l.Locks {
@@ -46,16 +47,16 @@ func TestWholeListsLackNothingAndHaveTheOrderOfTheNode(t *testing.T) {
 			}
 			require.Equal(t, [3][]string{paths[2][:20], paths[2][:290], paths[2][:leases+1]}, paths)
 		}
-		for _, order := range []client.SessionOrder{client.SessionsByNumber, client.SessionsByRemaining, client.SessionsByGrants} {
-			some, err := Sessions(t.Context(), c, "/", client.SessionSearch{Order: order, Limit: 50}, nil)
+		for _, order := range []inspect.SessionOrder{inspect.SessionsByNumber, inspect.SessionsByRemaining, inspect.SessionsByGrants} {
+			some, err := Sessions(t.Context(), c.Home(), "/", inspect.SessionSearch{Order: order, Limit: 50}, nil)
 			require.NoError(t, err)
-			all, err := Sessions(t.Context(), c, "/own", client.SessionSearch{Order: order}, nil)
+			all, err := Sessions(t.Context(), c.Home(), "/own", inspect.SessionSearch{Order: order}, nil)
 			require.NoError(t, err)
 			for i := range 50 {
 				require.Equal(t, some.Sessions[i].Session, all.Sessions[i].Session)
 			}
 		}
-		l, err := Sessions(t.Context(), c, "/shared", client.SessionSearch{Client: "job"}, nil)
+		l, err := Sessions(t.Context(), c.Home(), "/shared", inspect.SessionSearch{Client: "job"}, nil)
 		require.NoError(t, err)
 		require.Len(t, l.Sessions, leases/2)
 	})

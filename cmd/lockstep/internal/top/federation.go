@@ -23,20 +23,20 @@ func (s *Sampler) sampleAll(ctx context.Context) (render.Top, error) {
 	earlier := s.clusters
 	s.clusters = map[string]*Sampler{}
 	for _, c := range clusters {
-		s.clusters[c.Cluster()] = earlier[c.Cluster()]
-		if earlier[c.Cluster()] == nil {
-			s.clusters[c.Cluster()] = &Sampler{Client: c, Nodes: s.Nodes, Prefix: s.Prefix}
+		s.clusters[c.Name()] = earlier[c.Name()]
+		if earlier[c.Name()] == nil {
+			s.clusters[c.Name()] = &Sampler{Nodes: s.Nodes, Prefix: s.Prefix}
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	parts := make([]render.Top, len(clusters))
-	failed := errors.Join(query.Each(clusters, func(i int, c *client.Client) error {
+	failed := errors.Join(query.Each(clusters, func(i int, c *client.Cluster) error {
 		err := query.Connect(ctx, c)
 		if err == nil {
-			parts[i], err = s.clusters[c.Cluster()].sampleOne(ctx)
+			parts[i], err = s.clusters[c.Name()].sampleOne(ctx, c)
 		}
-		parts[i].Cluster.Cluster = c.Cluster()
+		parts[i].Cluster.Cluster = c.Name()
 		if err != nil {
 			parts[i].Cluster.Problem = cli.Message(err)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/client/inspect"
 	"lockstep/internal/render"
 )
 
@@ -17,7 +18,7 @@ const maxRows = 100
 type Sampler struct {
 	Client *client.Client
 	// Nodes asks all nodes for their status.
-	Nodes func(ctx context.Context, c *client.Client) []render.Node
+	Nodes func(ctx context.Context, c *client.Cluster) []render.Node
 	// Prefix selects the locks.
 	Prefix string
 
@@ -32,23 +33,23 @@ func (s *Sampler) Sample(ctx context.Context) (render.Top, error) {
 	if s.Client.Federated() {
 		return s.sampleAll(ctx)
 	}
-	return s.sampleOne(ctx)
+	return s.sampleOne(ctx, s.Client.Home())
 }
 
-func (s *Sampler) sampleOne(ctx context.Context) (render.Top, error) {
-	t := render.Top{Cluster: render.NewCluster(s.Nodes(ctx, s.Client)), Requests: map[string]float64{}}
+func (s *Sampler) sampleOne(ctx context.Context, c *client.Cluster) (render.Top, error) {
+	t := render.Top{Cluster: render.NewCluster(s.Nodes(ctx, c)), Requests: map[string]float64{}}
 	s.rates(&t, time.Now())
 	options := []client.ReadOption{client.ReadWithoutLeases()} // they would crowd out the sessions
 	if !t.Cluster.Quorum {
 		options = append(options, client.ReadStale(client.AnyAge)) // one node can answer this alone
 	}
-	if err := s.addLocks(ctx, &t, options); err != nil && !errors.Is(err, client.ReasonMoved) {
+	if err := s.addLocks(ctx, c, &t, options); err != nil && !errors.Is(err, client.ReasonMoved) {
 		return t, err
 	}
-	if err := s.addSessions(ctx, &t, options); err != nil {
+	if err := addSessions(ctx, c, &t, options); err != nil {
 		return t, err
 	}
-	access, err := admin.New(s.Client).Access(ctx, options...)
+	access, err := admin.New(c).Access(ctx, options...)
 	if err != nil {
 		return t, err
 	}
@@ -57,9 +58,9 @@ func (s *Sampler) sampleOne(ctx context.Context) (render.Top, error) {
 }
 
 // addLocks adds the first locks in each order, so that the screen can change its order at once.
-func (s *Sampler) addLocks(ctx context.Context, t *render.Top, options []client.ReadOption) error {
-	for _, order := range []client.LockOrder{client.LocksByWaiters, client.LocksByWait, client.LocksByAge} {
-		found, err := s.Client.SearchLocks(ctx, client.LockSearch{Prefix: s.Prefix, Order: order, Limit: maxRows}, options...)
+func (s *Sampler) addLocks(ctx context.Context, c *client.Cluster, t *render.Top, options []client.ReadOption) error {
+	for _, order := range []inspect.LockOrder{inspect.LocksByWaiters, inspect.LocksByWait, inspect.LocksByAge} {
+		found, err := inspect.New(c).SearchLocks(ctx, inspect.LockSearch{Prefix: s.Prefix, Order: order, Limit: maxRows}, options...)
 		if err != nil {
 			return err
 		}
@@ -72,9 +73,9 @@ func (s *Sampler) addLocks(ctx context.Context, t *render.Top, options []client.
 }
 
 // addSessions does the same for sessions, and counts those in jeopardy.
-func (s *Sampler) addSessions(ctx context.Context, t *render.Top, options []client.ReadOption) error {
-	for _, order := range []client.SessionOrder{client.SessionsByGrants, client.SessionsByRequests} {
-		found, err := s.Client.SearchSessions(ctx, client.SessionSearch{Order: order, Limit: maxRows}, options...)
+func addSessions(ctx context.Context, c *client.Cluster, t *render.Top, options []client.ReadOption) error {
+	for _, order := range []inspect.SessionOrder{inspect.SessionsByGrants, inspect.SessionsByRequests} {
+		found, err := inspect.New(c).SearchSessions(ctx, inspect.SessionSearch{Order: order, Limit: maxRows}, options...)
 		if err != nil {
 			return err
 		}
@@ -83,7 +84,7 @@ func (s *Sampler) addSessions(ctx context.Context, t *render.Top, options []clie
 			break
 		}
 	}
-	ending, err := s.Client.SearchSessions(ctx, client.SessionSearch{Ending: true}, options...)
+	ending, err := inspect.New(c).SearchSessions(ctx, inspect.SessionSearch{Ending: true}, options...)
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ func TestSamples(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{Nodes: 1})
 		cl, _ := c.Connect(t)
 		s := c.Session(t, client.WithLabel("builder"))
-		nodes := func(ctx context.Context, c *client.Client) []render.Node {
+		nodes := func(ctx context.Context, c *client.Cluster) []render.Node {
 			status, err := admin.New(c).Status(ctx, "")
 			require.NoError(t, err)
 			return []render.Node{{Node: status.Node, Status: &status}}

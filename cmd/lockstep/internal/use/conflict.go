@@ -7,6 +7,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/client"
+	"lockstep/client/inspect"
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
@@ -20,7 +21,7 @@ func (c conflict) Unwrap() error { return c.error }
 
 // explainRefusal classifies the error of a request for locks, and prints who holds them. With --skip it prints nothing
 // about a conflict, because another host is running the job.
-func explainRefusal(ctx context.Context, out cli.Output, c *client.Client, paths []string, err error, f lockFlags) error {
+func explainRefusal(ctx context.Context, out cli.Output, c *client.Cluster, paths []string, err error, f lockFlags) error {
 	if ctx.Err() != nil || !isTaken(err) {
 		printHolder(ctx, out, c, paths, err)
 		return err
@@ -57,7 +58,7 @@ func isTaken(err error) bool {
 // inUse reports whether a live session uses the locks. A lock that a failed command has left locked is not in use, nor is
 // one in its lock delay: no job is running, and the user must be told. Such a lock may also be above or below, or block an
 // earlier request. idle is its path. If the lookup fails, the locks do not count as used.
-func inUse(ctx context.Context, c *client.Client, paths []string, err error) (used bool, idle string) {
+func inUse(ctx context.Context, c *client.Cluster, paths []string, err error) (used bool, idle string) {
 	if holder := holderOf(err); holder != nil {
 		return holder.Session != 0, ""
 	}
@@ -66,7 +67,7 @@ func inUse(ctx context.Context, c *client.Client, paths []string, err error) (us
 		return false, ""
 	}
 	for i := 0; i < len(near); i++ { // near grows
-		x, err := c.Explain(ctx, near[i], client.MaxExplained)
+		x, err := inspect.New(c).Explain(ctx, near[i], inspect.MaxExplained)
 		if errors.Is(err, client.ReasonForbidden) { // ignore locks that this principal may not read
 			continue
 		}
@@ -97,10 +98,10 @@ func isIdle(l client.LockInfo) bool {
 }
 
 // nearby returns the paths, those above them, and those below them that are idle or waited for.
-func nearby(ctx context.Context, c *client.Client, paths []string) ([]string, error) {
+func nearby(ctx context.Context, c *client.Cluster, paths []string) ([]string, error) {
 	near := slices.Clone(paths)
 	for _, p := range paths {
-		x, err := c.Explain(ctx, p, 1)
+		x, err := inspect.New(c).Explain(ctx, p, 1)
 		if err != nil {
 			return nil, err
 		}

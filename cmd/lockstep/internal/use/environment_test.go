@@ -10,6 +10,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/socket"
+	"lockstep/internal/locate"
 )
 
 // Only the caller of environment sets the variables that describe locks. Everything else, such as
@@ -28,11 +29,11 @@ func TestEnvironmentReplacesLockVariables(t *testing.T) {
 		{"LOCKSTEP_FLOOR_100", false},
 		{"LOCKSTEP_MODE", false},
 		{"LOCKSTEP_PERMIT", false},
-		{client.EnvEndpoints, true},
-		{client.EnvCA, true},
-		{client.EnvCert, true},
-		{client.EnvKey, true},
-		{client.EnvData, true},
+		{locate.EnvEndpoints, true},
+		{locate.EnvCA, true},
+		{locate.EnvCert, true},
+		{locate.EnvKey, true},
+		{locate.EnvData, true},
 		{"LOCKSTEP_PATHS", true},
 		{"LOCKSTEP_TOKEN_FILE", true},
 		{"MY_LOCKSTEP_TOKEN", true},

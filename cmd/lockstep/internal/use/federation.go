@@ -20,9 +20,9 @@ var errWaitAcross error = &cli.Error{
 
 // atOwner calls try with the cluster that serves a path, and again if the path moves before try has got its locks. The flags that try
 // gets have the rest of --wait. connecting is from connectContext.
-func (f lockFlags) atOwner(connecting context.Context, c *client.Client, path string, try func(*client.Client, lockFlags) error) error {
+func (f lockFlags) atOwner(connecting context.Context, c *client.Client, path string, try func(*client.Cluster, lockFlags) error) error {
 	deadline := time.Now().Add(f.wait)
-	return cli.AtOwner(connecting, c, path, func(owner *client.Client) error {
+	return cli.AtOwner(connecting, c, path, func(owner *client.Cluster) error {
 		if err := f.checkWaitAcross(connecting, c, owner, path); err != nil {
 			return err
 		}
@@ -34,19 +34,19 @@ func (f lockFlags) atOwner(connecting context.Context, c *client.Client, path st
 }
 
 // checkWaitAcross refuses a wait without a limit under a lock of another cluster of the federation.
-func (f lockFlags) checkWaitAcross(ctx context.Context, c, owner *client.Client, path string) error {
+func (f lockFlags) checkWaitAcross(ctx context.Context, c *client.Client, owner *client.Cluster, path string) error {
 	if !c.Federated() || f.try || f.skip || f.waitSet {
 		return nil
 	}
 	now, _ := queryOuter(ctx, socket.Request{}) // without an answer, this process runs under no lock
 	for _, outer := range now.Above {
 		name, _, _ := strings.Cut(outer.Session, ":") // see sessionName
-		if name == owner.Cluster() || len(outer.Locks) == 0 {
+		if name == owner.Name() || len(outer.Locks) == 0 {
 			continue
 		}
 		if _, unrelated := c.In(name); unrelated == nil {
 			return fmt.Errorf("not waiting for %s of cluster %s under %s of cluster %s: %w",
-				path, owner.Cluster(), outer.Locks[0].Path, name, errWaitAcross)
+				path, owner.Name(), outer.Locks[0].Path, name, errWaitAcross)
 		}
 	}
 	return nil

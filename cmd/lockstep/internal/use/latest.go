@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
@@ -54,7 +55,7 @@ func (w *waitMonitor) checkCompetitors(ctx context.Context) (older bool, err err
 	sessions := map[client.SessionID]client.SessionInfo{}
 	waits, holds := map[client.SessionID]int{}, map[client.SessionID]int{} // for how many of the locks
 	for _, path := range w.paths {
-		x, err := w.client.Explain(ctx, path, client.MaxExplained)
+		x, err := inspect.New(w.client).Explain(ctx, path, inspect.MaxExplained)
 		if err != nil {
 			return false, nil // assume that there is no other request
 		}

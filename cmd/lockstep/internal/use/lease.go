@@ -36,10 +36,10 @@ func runAcquire(
 		h.Paths = append(h.Paths, l.Path)
 	}
 	var lease *client.Lease
-	err = f.atOwner(connecting, c, locks[0].Path, func(owner *client.Client, f lockFlags) (err error) {
+	err = f.atOwner(connecting, c, locks[0].Path, func(owner *client.Cluster, f lockFlags) (err error) {
 		w := &waitMonitor{out: out, timeout: conn.Timeout, client: owner, paths: slices.Sorted(slices.Values(h.Paths)), latest: f.latest}
 		lease, err = acquireLease(ctx, w, locks, f)
-		h.Cluster = owner.Cluster()
+		h.Cluster = owner.Name()
 		return err
 	})
 	if err == nil {
@@ -170,7 +170,7 @@ func (h handle) extend(ctx context.Context, lease *client.Lease, ttl time.Durati
 // withLease connects to the handle's cluster, calls do, and reports a lost or revoked lease.
 func (h handle) withLease(ctx context.Context, conn *cli.Connector, out cli.Output, do func(context.Context, *client.Lease) error) error {
 	err := conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
-		if h.Cluster != c.Cluster() {
+		if h.Cluster != c.Home().Name() {
 			if _, err := c.Clusters(ctx); err != nil { // In only finds clusters that c has discovered
 				return err
 			}

@@ -294,13 +294,13 @@ func runLocked(
 		return err
 	}
 	var j *job
-	err = f.atOwner(connecting, c, locks[0].Path, func(owner *client.Client, f lockFlags) error {
+	err = f.atOwner(connecting, c, locks[0].Path, func(owner *client.Cluster, f lockFlags) error {
 		session, err := owner.NewSession(connecting, client.WithTTL(f.ttl),
 			client.WithGrace(f.ttl/graceDivisor), client.WithLabel(f.label(command[0])), withOuterSessions(owner))
 		if err != nil {
 			return err
 		}
-		j = &job{conn: conn, out: out, flags: f, client: owner, session: session, over: make(chan struct{})}
+		j = &job{conn: conn, out: out, flags: f, client: c, session: session, over: make(chan struct{})}
 		j.revoked, j.revoke = context.WithCancel(context.Background())
 		err = j.take(ctx, locks)
 		if err != nil {
@@ -343,7 +343,7 @@ func holdMinimum(ctx context.Context, out cli.Output, all *client.Grants, left t
 // acquire acquires the locks with the options that the flags set. It may return grants together with an error; the caller
 // must release them.
 func acquire(
-	ctx context.Context, conn *cli.Connector, out cli.Output, c *client.Client, session *client.Session,
+	ctx context.Context, conn *cli.Connector, out cli.Output, c *client.Cluster, session *client.Session,
 	locks []client.LockRequest, f lockFlags, options ...client.LockOption,
 ) (*client.Grants, error) {
 	if f.persistent {

@@ -32,7 +32,7 @@ func lossReason(session *client.Session, all *client.Grants) string {
 
 // keepOrRelease releases persistent locks unless their command has run and failed. Then it leaves them, and
 // they stay locked after the session has ended.
-func keepOrRelease(ctx context.Context, out cli.Output, c *client.Client, all *client.Grants, failed bool) {
+func keepOrRelease(ctx context.Context, out cli.Output, c *client.Cluster, all *client.Grants, failed bool) {
 	if failed {
 		for _, g := range all.All() {
 			out.Notef("the command failed, so %s stays locked; check what it left behind, then clear the lock: lockstep release %s --force",
@@ -54,7 +54,7 @@ func keepOrRelease(ctx context.Context, out cli.Output, c *client.Client, all *c
 }
 
 // freePersistent frees persistent locks whose session has ended. Nobody else can have taken them since.
-func freePersistent(ctx context.Context, out cli.Output, c *client.Client, all *client.Grants) error {
+func freePersistent(ctx context.Context, out cli.Output, c *client.Cluster, all *client.Grants) error {
 	session, err := c.NewSession(ctx, client.WithLabel(cli.Label("lock")))
 	if err != nil {
 		return err

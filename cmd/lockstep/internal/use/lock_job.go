@@ -51,14 +51,14 @@ type job struct {
 // take acquires the locks, and the numbers of their permits. The command may run only if it returns nil.
 func (j *job) take(ctx context.Context, locks []client.LockRequest) error {
 	yield := client.WithYield(j.flags.yield+yieldSlack, j.yield)
-	j.all, j.acquireErr = acquire(ctx, j.conn, j.out, j.client, j.session, locks, j.flags, yield)
+	j.all, j.acquireErr = acquire(ctx, j.conn, j.out, j.session.Cluster(), j.session, locks, j.flags, yield)
 	if j.acquireErr != nil {
 		return j.acquireErr
 	}
 	for _, l := range locks {
 		j.held = append(j.held, j.all.At(l.Path))
 	}
-	j.numbers, j.acquireErr = permitNumbers(ctx, j.out, j.client, j.all, locks, j.flags, yield)
+	j.numbers, j.acquireErr = permitNumbers(ctx, j.out, j.session.Cluster(), j.all, locks, j.flags, yield)
 	if j.acquireErr != nil {
 		return j.acquireErr
 	}
@@ -87,7 +87,7 @@ func (j *job) yield(ctx context.Context, g *client.Grant) {
 // run runs the command, and returns the error that sets the exit code. requested are all locks that the command runs under, and
 // borrowed are those that an outer command holds.
 func (j *job) run(ctx context.Context, command holding.Command, requested []client.LockRequest, borrowed map[string]socket.HeldLock) error {
-	controls, err := socket.Serve(sessionName(j.client, j.session.ID()), j.held...)
+	controls, err := socket.Serve(sessionName(j.session.Cluster(), j.session.ID()), j.held...)
 	if err != nil {
 		j.out.Notef("the command cannot use lockstep convert and validate: %s", strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
@@ -157,7 +157,7 @@ func (j *job) lost(neverRan error) error {
 func (j *job) cleanUp(ctx context.Context) {
 	close(j.over)
 	if j.flags.persistent && j.all != nil {
-		keepOrRelease(ctx, j.out, j.client, j.all, j.failed)
+		keepOrRelease(ctx, j.out, j.session.Cluster(), j.all, j.failed)
 	}
 	switch {
 	case j.acquireErr != nil:

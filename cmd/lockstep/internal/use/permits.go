@@ -37,7 +37,7 @@ func hasNumbers(l client.LockRequest) bool {
 // locks themselves: a device stays taken as long as the permit for it. Persistent permits have no numbers: whoever frees one
 // by hand would have to free its number, too.
 func permitNumbers(
-	ctx context.Context, out cli.Output, c *client.Client, all *client.Grants, locks []client.LockRequest, f lockFlags,
+	ctx context.Context, out cli.Output, c *client.Cluster, all *client.Grants, locks []client.LockRequest, f lockFlags,
 	options ...client.LockOption,
 ) (map[string]string, error) {
 	ctx, cancel := startupContext(ctx, all.Context(), f)
@@ -75,7 +75,7 @@ func permitNumbers(
 // takeNumbers takes the lowest free numbers. There are enough for all who hold permits, unless a permit was broken: its
 // holder keeps the number until it has stopped, or its session has expired. So takeNumbers tries again until ctx ends.
 func takeNumbers(
-	ctx context.Context, c *client.Client, session *client.Session, l client.LockRequest, options []client.LockOption,
+	ctx context.Context, c *client.Cluster, session *client.Session, l client.LockRequest, options []client.LockOption,
 ) ([]string, error) {
 	for pause := numberBackoff; ; pause = min(2*pause, time.Second) {
 		numbers, err := tryNumbers(context.WithoutCancel(ctx), c, session, l, options)
@@ -89,7 +89,7 @@ func takeNumbers(
 }
 
 func tryNumbers(
-	ctx context.Context, c *client.Client, session *client.Session, l client.LockRequest, options []client.LockOption,
+	ctx context.Context, c *client.Cluster, session *client.Session, l client.LockRequest, options []client.LockOption,
 ) ([]string, error) {
 	taken := map[string]bool{}
 	for n, err := range c.ListLocks(ctx, l.Path+strings.TrimSuffix(permitDir, "/")).All() {

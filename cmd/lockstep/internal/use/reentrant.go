@@ -8,6 +8,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/client"
+	"lockstep/client/inspect"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/socket"
 )
@@ -111,7 +112,7 @@ func covering(ctx context.Context, c *client.Client, held []socket.HeldLock, wan
 			return &h, nil
 		case !lockpath.IsAncestor(h.Path, wanted.Path) || err != nil:
 		case mode == client.ModeExclusive || mode == client.ModeShared && client.ModeShared.Covers(wanted.Mode):
-			x, err := c.Explain(ctx, h.Path, 1)
+			x, err := inspect.New(c).Explain(ctx, h.Path, 1)
 			if err != nil || x.Rules.Hierarchy {
 				return &h, err
 			}

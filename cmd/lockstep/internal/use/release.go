@@ -12,6 +12,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/client/inspect"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/cmd/lockstep/internal/subtree"
@@ -124,7 +125,7 @@ PATH are held (without --recursive); 77 a right is missing.`,
 // reportRelatedHolders names the held locks above and below a lock without a holder. It returns an error if there are any, because the
 // lock is not free.
 func reportRelatedHolders(ctx context.Context, out cli.Output, c *client.Client, path string, format render.Format) error {
-	described, err := c.Describe(ctx, path, 1)
+	described, err := inspect.New(c).Describe(ctx, path, 1)
 	if err != nil {
 		return err
 	}

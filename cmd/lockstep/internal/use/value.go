@@ -172,7 +172,7 @@ value was not cleared; 77 a right is missing.`,
 func setValue(
 	ctx context.Context, conn *cli.Connector, out cli.Output, path string, data []byte, format render.Format, options []client.ValueOption,
 ) error {
-	set := func(ctx context.Context, c *client.Client) error {
+	set := func(ctx context.Context, c *client.Cluster) error {
 		session, err := c.NewSession(ctx, client.WithLabel(cli.Label("set")))
 		if err != nil {
 			return err
@@ -196,6 +196,6 @@ func setValue(
 		return render.Document(out.Stdout, format, answer)
 	}
 	return conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
-		return cli.AtOwner(ctx, c, path, func(owner *client.Client) error { return set(ctx, owner) })
+		return cli.AtOwner(ctx, c, path, func(owner *client.Cluster) error { return set(ctx, owner) })
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/inspect"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/socket"
 	"lockstep/internal/render"
@@ -65,7 +66,7 @@ type waitMonitor struct {
 	out cli.Output
 	// timeout is the value of --timeout.
 	timeout time.Duration
-	client  *client.Client
+	client  *client.Cluster
 	// session is nil if the request is for a lease.
 	session *client.Session
 	// id is the ID of the session or lease. It is 0 until a lease is queued or granted.
@@ -157,7 +158,7 @@ func (w *waitMonitor) pollService(ctx context.Context) {
 	for {
 		asked := time.Now()
 		asking, cancel := context.WithDeadline(ctx, heard.Add(w.maxSilence()))
-		_, err := w.client.Explain(asking, w.paths[0], 1)
+		_, err := inspect.New(w.client).Explain(asking, w.paths[0], 1)
 		cancel()
 		pause := 50 * time.Millisecond
 		if !errors.Is(err, client.ErrUnavailable) && !errors.Is(err, context.DeadlineExceeded) {
@@ -222,11 +223,11 @@ func showProgress(out cli.Output, pause time.Duration, message string) (stop fun
 func (w *waitMonitor) blocker(ctx context.Context) (why, own string) {
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
-	x, err := w.client.Explain(ctx, w.paths[0], client.MaxExplained)
+	x, err := inspect.New(w.client).Explain(ctx, w.paths[0], inspect.MaxExplained)
 	if err != nil {
 		return ", and for the service to answer", ""
 	}
-	i := slices.IndexFunc(x.Waiters, func(q client.ExplainedWaiter) bool { return q.Session == w.ownID() })
+	i := slices.IndexFunc(x.Waiters, func(q inspect.ExplainedWaiter) bool { return q.Session == w.ownID() })
 	if i < 0 {
 		return "", ""
 	}
@@ -242,21 +243,21 @@ func (w *waitMonitor) blocker(ctx context.Context) (why, own string) {
 
 // selfDeadlock returns the lock of an enclosing command that blocks the request forever, directly or through a request ahead
 // of it. It returns "" if no such lock exists.
-func (w *waitMonitor) selfDeadlock(ctx context.Context, x *client.Explanation, waiter *client.ExplainedWaiter) string {
+func (w *waitMonitor) selfDeadlock(ctx context.Context, x *inspect.Explanation, waiter *inspect.ExplainedWaiter) string {
 	sessions := outerSessions(w.client)
 	for range maxFollowed {
 		if own := blockedBy(waiter, sessions); own != "" || len(sessions) == 0 {
 			return own
 		}
-		i := slices.IndexFunc(waiter.Blockers, func(b client.Blocker) bool { return b.Ahead != nil && b.Ahead.Deadline == 0 })
+		i := slices.IndexFunc(waiter.Blockers, func(b inspect.Blocker) bool { return b.Ahead != nil && b.Ahead.Deadline == 0 })
 		if i < 0 {
 			return "" // the requests ahead will be granted or time out
 		}
 		ahead := waiter.Blockers[i].Ahead
-		is := func(w client.ExplainedWaiter) bool { return w.Waiter == ahead.Waiter }
+		is := func(w inspect.ExplainedWaiter) bool { return w.Waiter == ahead.Waiter }
 		if !slices.ContainsFunc(x.Waiters, is) { // it waits above or below this lock
 			var err error
-			x, err = w.client.Explain(ctx, ahead.Path, client.MaxExplained)
+			x, err = inspect.New(w.client).Explain(ctx, ahead.Path, inspect.MaxExplained)
 			if err != nil {
 				return ""
 			}
@@ -272,7 +273,7 @@ func (w *waitMonitor) selfDeadlock(ctx context.Context, x *client.Explanation, w
 
 // blockedBy returns a lock of the given sessions that blocks the request, or "". Their permits block it only if the
 // remaining permits cannot suffice.
-func blockedBy(waiter *client.ExplainedWaiter, sessions []client.SessionID) string {
+func blockedBy(waiter *inspect.ExplainedWaiter, sessions []client.SessionID) string {
 	held := map[string]uint32{}
 	for _, b := range waiter.Blockers {
 		if b.Holder == nil || !slices.Contains(sessions, b.Holder.Session) {
@@ -291,7 +292,7 @@ func blockedBy(waiter *client.ExplainedWaiter, sessions []client.SessionID) stri
 }
 
 // printHolder prints who holds the locks if that is why they were not acquired, and reports whether it did.
-func printHolder(ctx context.Context, out cli.Output, c *client.Client, paths []string, err error) (printed bool) {
+func printHolder(ctx context.Context, out cli.Output, c *client.Cluster, paths []string, err error) (printed bool) {
 	if !errors.Is(err, client.ErrHeld) && !errors.Is(err, client.ErrTimeout) || ctx.Err() != nil {
 		return false
 	}
@@ -299,7 +300,7 @@ func printHolder(ctx context.Context, out cli.Output, c *client.Client, paths []
 		paths = []string{holder.Path} // it may be a lock above or below
 	}
 	for _, path := range paths {
-		x, err := c.Explain(ctx, path, 1)
+		x, err := inspect.New(c).Explain(ctx, path, 1)
 		if err != nil {
 			return printed // the error of the request says enough
 		}
@@ -313,7 +314,7 @@ func printHolder(ctx context.Context, out cli.Output, c *client.Client, paths []
 
 // outerSessions returns the sessions of the enclosing "lockstep lock" commands. It ignores a handle in the environment, because
 // daemons inherit it.
-func outerSessions(c *client.Client) (sessions []client.SessionID) {
+func outerSessions(c *client.Cluster) (sessions []client.SessionID) {
 	now, _ := queryOuter(context.Background(), socket.Request{}) // without an answer, this process runs under none
 	for _, outer := range now.Above {
 		id, err := strconv.ParseUint(outer.Session[strings.LastIndexByte(outer.Session, ':')+1:], 10, 64)
@@ -325,9 +326,9 @@ func outerSessions(c *client.Client) (sessions []client.SessionID) {
 }
 
 // handleHint returns what to add to a message about a holder, if the handle in the environment is that holder's.
-func handleHint(c *client.Client, holder *client.GrantInfo) string {
+func handleHint(c *client.Cluster, holder *client.GrantInfo) string {
 	h, err := parseHandle(os.Getenv(handleVariable))
-	if err != nil || holder == nil || h.Cluster != c.Cluster() || !slices.Contains(h.Tokens, holder.Token) {
+	if err != nil || holder == nil || h.Cluster != c.Name() || !slices.Contains(h.Tokens, holder.Token) {
 		return ""
 	}
 	return handleVariable + " names the holder of " + holder.Path +
@@ -335,7 +336,7 @@ func handleHint(c *client.Client, holder *client.GrantInfo) string {
 }
 
 // withOuterSessions tells the service which locks stay held while a session's request waits, so that it finds deadlocks.
-func withOuterSessions(c *client.Client) client.SessionOption {
+func withOuterSessions(c *client.Cluster) client.SessionOption {
 	var outers []client.Outer
 	for _, session := range outerSessions(c) {
 		outers = append(outers, client.Outer{Session: session, Owner: lockOwner})
@@ -346,7 +347,7 @@ func withOuterSessions(c *client.Client) client.SessionOption {
 
 // heldByOuter returns the lock that caused err if an enclosing command holds it, and otherwise "". Permits count only in a
 // deadlock, because other holders may release theirs.
-func heldByOuter(c *client.Client, err error) string {
+func heldByOuter(c *client.Cluster, err error) string {
 	h := holderOf(err)
 	if h != nil && (h.Permits == 0 || errors.Is(err, client.ReasonDeadlock)) && slices.Contains(outerSessions(c), h.Session) {
 		return h.Path
@@ -363,6 +364,6 @@ func holderOf(err error) *client.GrantInfo {
 }
 
 // sessionName returns a name for a session that is unique across clusters and epochs.
-func sessionName(c *client.Client, session client.SessionID) string {
-	return fmt.Sprintf("%s:%d:%d", c.Cluster(), c.Epoch(), session)
+func sessionName(c *client.Cluster, session client.SessionID) string {
+	return fmt.Sprintf("%s:%d:%d", c.Name(), c.Epoch(), session)
 }

@@ -1,10 +1,12 @@
-package client
+package inspect
 
 import (
 	"context"
 	"slices"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 // maxSessionsPerRequest is how many sessions one request asks for. About that many fit into an answer.
@@ -12,8 +14,9 @@ const maxSessionsPerRequest = 500
 
 // FindSessions returns the sessions and leases with these numbers, such as the holders of some locks, in ascending order. It leaves
 // out those that have ended, and those that the client may not see. Several hundred numbers take several reads.
-func (c *Client) FindSessions(ctx context.Context, ids []SessionID, opts ...ReadOption) ([]SessionInfo, error) {
-	options := readOptionsOf(opts)
+func (c *Client) FindSessions(ctx context.Context, ids []client.SessionID, opts ...client.ReadOption) ([]client.SessionInfo, error) {
+	const op = "find sessions"
+	api := backend.Of(c.target)
 	var rest []uint64
 	for _, id := range ids {
 		if id != 0 {
@@ -21,14 +24,16 @@ func (c *Client) FindSessions(ctx context.Context, ids []SessionID, opts ...Read
 		}
 	}
 	slices.Sort(rest)
-	var found []SessionInfo
+	var found []client.SessionInfo
 	for rest = slices.Compact(rest); len(rest) > 0; {
 		asked := rest[:min(len(rest), maxSessionsPerRequest)]
-		m := &lockstepv1.ListSessions{
-			Consistency: options.consistency(), Limit: options.page, After: asked[0] - 1, Only: asked, WithoutLeases: options.noLeases,
-		}
-		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: m}}
-		l, err := read(ctx, c, "find sessions", "", options, frame, (*lockstepv1.NodeFrame).GetSessionList)
+		f, err := api.Read(ctx, op, "", opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
+			m := &lockstepv1.ListSessions{
+				Consistency: p.Consistency, Limit: p.PageSize, After: asked[0] - 1, Only: asked, WithoutLeases: p.WithoutLeases,
+			}
+			return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: m}}
+		})
+		l, err := expect(op, f.GetSessionList(), err)
 		if err != nil {
 			return nil, err
 		}
@@ -36,7 +41,7 @@ func (c *Client) FindSessions(ctx context.Context, ids []SessionID, opts ...Read
 		for _, s := range l.GetSessions() {
 			at, is := slices.BinarySearch(asked, s.GetSession())
 			if is { // ignore sessions that were not requested
-				found, at = append(found, c.origin().sessionInfo(s)), at+1
+				found, at = append(found, api.SessionInfo(s)), at+1
 			}
 			if l.GetMore() {
 				answered = at

@@ -1,6 +1,7 @@
-package client_test
+package inspect_test
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,22 +10,24 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/clienttest"
+	"lockstep/client/inspect"
 	"lockstep/nodes/nodestest"
 )
 
 func TestExplainTellsWhoIsInTheWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
-		one, _ := c.connect(t)
-		s := session(t, one)
+		c := clienttest.Start(t, nodestest.Config{})
+		one, _ := c.Connect(t)
+		s := c.Session(t)
 		held, err := s.Lock("/x").Acquire(t.Context())
 		require.NoError(t, err)
 		first := acquiring(t, s.Lock("/x"))
-		mono.Sleep(time.Second)
+		c.Sleep(time.Second)
 		second := acquiring(t, s.Lock("/x", client.WithMode(client.ModeShared)))
-		mono.Sleep(time.Second)
+		c.Sleep(time.Second)
 		for _, how := range [][]client.ReadOption{nil, {client.ReadStale(-1)}} {
-			x, err := one.Explain(t.Context(), "/x", 5, how...)
+			x, err := inspect.New(one).Explain(t.Context(), "/x", 5, how...)
 			require.NoError(t, err)
 			require.Len(t, x.Waiters, 2)
 			assert.Equal(t, held.Token(), x.Waiters[0].Blockers[0].Holder.Token)
@@ -35,11 +38,27 @@ func TestExplainTellsWhoIsInTheWay(t *testing.T) {
 		}
 		require.NoError(t, held.Release(t.Context()))
 		require.NoError(t, <-first)
-		x, err := one.Explain(t.Context(), "/nobody", 1)
+		x, err := inspect.New(one).Explain(t.Context(), "/nobody", 1)
 		require.NoError(t, err)
 		assert.Empty(t, x.Waiters)
 		assert.Equal(t, client.LockFree, x.Lock.State)
+		for _, unsendable := range []string{"/caf\xe9", "/" + strings.Repeat("a", 1<<20)} {
+			require.ErrorIs(t, errOf(inspect.New(one).Explain(t.Context(), unsendable, 1)), client.ErrInvalid)
+		}
 		require.NoError(t, s.End(t.Context()))
 		require.Error(t, <-second)
 	})
+}
+
+func errOf[T any](_ T, err error) error { return err }
+
+// acquiring acquires a lock in the background.
+func acquiring(t *testing.T, l *client.Lock) <-chan error {
+	t.Helper()
+	got := make(chan error, 1)
+	go func() {
+		_, err := l.Acquire(t.Context())
+		got <- err
+	}()
+	return got
 }

@@ -1,4 +1,4 @@
-package client_test
+package inspect_test
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/clienttest"
+	"lockstep/client/inspect"
 	"lockstep/nodes/nodestest"
 )
 
@@ -31,7 +32,7 @@ func TestSearchesFindWhatIsStuckEvenWithoutAQuorum(t *testing.T) {
 		c.Sleep(time.Minute)
 
 		look := func(opts ...client.ReadOption) {
-			locks, err := reader.SearchLocks(ctx, client.LockSearch{Order: client.LocksByWaiters, Limit: 2}, opts...)
+			locks, err := inspect.New(reader).SearchLocks(ctx, inspect.LockSearch{Order: inspect.LocksByWaiters, Limit: 2}, opts...)
 			require.NoError(t, err)
 			stuck := locks.Locks[0]
 			assert.Equal(t, []any{"/zz/Deploy", "/b", uint64(3), true}, []any{stuck.Path, locks.Locks[1].Path, locks.Total, locks.Read.More})
@@ -40,11 +41,11 @@ func TestSearchesFindWhatIsStuckEvenWithoutAQuorum(t *testing.T) {
 			assert.Equal(t, stuck.Now, locks.Read.Now)
 			assert.Len(t, locks.Sessions, 2)
 
-			sessions, err := reader.SearchSessions(ctx, client.SessionSearch{Host: "build"}, opts...)
+			sessions, err := inspect.New(reader).SearchSessions(ctx, inspect.SessionSearch{Host: "build"}, opts...)
 			require.NoError(t, err)
 			assert.Equal(t, []any{holder.ID(), uint64(1)}, []any{sessions.Sessions[0].Session, sessions.Total})
 
-			graph, err := reader.WaitGraph(ctx, "/zz", 0, opts...)
+			graph, err := inspect.New(reader).WaitGraph(ctx, "/zz", 0, opts...)
 			require.NoError(t, err)
 			require.Len(t, graph.Roots, 1)
 			assert.Equal(t, holder.ID(), graph.Roots[0].Holders[0].Session)
@@ -52,10 +53,10 @@ func TestSearchesFindWhatIsStuckEvenWithoutAQuorum(t *testing.T) {
 			assert.Len(t, graph.Sessions, 2)
 		}
 		look()
-		for _, s := range []client.LockSearch{
-			{Skip: 10_001}, {Limit: -1}, {Order: 99}, {Order: client.LocksByAge, After: "/a"}, {Path: strings.Repeat("x", 513)}, {Host: "\xff"},
+		for _, s := range []inspect.LockSearch{
+			{Skip: 10_001}, {Limit: -1}, {Order: 99}, {Order: inspect.LocksByAge, After: "/a"}, {Path: strings.Repeat("x", 513)}, {Host: "\xff"},
 		} {
-			_, err := reader.SearchLocks(ctx, s)
+			_, err := inspect.New(reader).SearchLocks(ctx, s)
 			require.ErrorIs(t, err, client.ErrInvalid, "%+v", s)
 		}
 		c.Crash(c.Names()[0])
@@ -82,10 +83,10 @@ func TestCallersThatDoNotWaitAreCounted(t *testing.T) {
 			require.ErrorIs(t, err, client.ErrHeld)
 			c.Sleep(3 * time.Second)
 		}
-		x, err := poller.Explain(t.Context(), "/job", 1)
+		x, err := inspect.New(poller).Explain(t.Context(), "/job", 1)
 		require.NoError(t, err)
 		assert.EqualValues(t, 20, x.Lock.Attempts.Refused)
-		graph, err := poller.WaitGraph(t.Context(), "/", 0)
+		graph, err := inspect.New(poller).WaitGraph(t.Context(), "/", 0)
 		require.NoError(t, err)
 		require.Len(t, graph.Roots, 1)
 		assert.Equal(t, x.Lock.Attempts, graph.Roots[0].Attempts)
@@ -103,7 +104,7 @@ func TestCallersThatDoNotWaitAreCounted(t *testing.T) {
 		require.NoError(t, g.Release(t.Context()))
 		_, err = several.TryAcquire(t.Context())
 		require.NoError(t, err)
-		x, err = poller.Explain(t.Context(), "/job", 1)
+		x, err = inspect.New(poller).Explain(t.Context(), "/job", 1)
 		require.NoError(t, err)
 		assert.EqualValues(t, 1, x.Lock.Attempts.Granted)
 	})

@@ -1,4 +1,4 @@
-package client
+package inspect
 
 import (
 	"cmp"
@@ -6,13 +6,15 @@ import (
 	"math"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 // LockOrder is the order of the locks that a search finds. Ties are in the order of the paths.
 type LockOrder uint8
 
 const (
-	// LocksByPath is the order of [Client.ListLocks].
+	// LocksByPath is the order of [client.Client.ListLocks].
 	LocksByPath LockOrder = iota
 	// LocksByWaiters starts with most waiters, then most refused attempts, then the oldest grant.
 	LocksByWaiters
@@ -29,7 +31,7 @@ type LockSearch struct {
 	Prefix, Path string
 	// Client is a part of the label or principal of a holder or waiter, Host a part of its host name or address, and Session its number.
 	Client, Host string
-	Session      SessionID
+	Session      client.SessionID
 	Order        LockOrder
 	// Limit is the maximum number of locks; 0 means 1,000. The node sends at most 10,000, and about 1 MB.
 	Limit int
@@ -40,53 +42,56 @@ type LockSearch struct {
 
 // FoundLocks is the result of [Client.SearchLocks].
 type FoundLocks struct {
-	Locks []LockInfo `json:"locks"`
+	Locks []client.LockInfo `json:"locks"`
 	// Total counts all matches. Read.More is set if some of them follow Locks.
 	Total uint64 `json:"total"`
 	// Sessions has the sessions of the listed holders, and of each lock's oldest waiter.
-	Sessions []SessionInfo `json:"sessions"`
-	Read     ReadInfo      `json:"read"`
+	Sessions []client.SessionInfo `json:"sessions"`
+	Read     client.ReadInfo      `json:"read"`
 }
 
 // SearchLocks lets a node select, sort and count locks, and returns one page of them. The node looks at every lock below the prefix,
-// and charges that work to the principal. The errors are those of [Client.ListLocks].
-func (c *Client) SearchLocks(ctx context.Context, s LockSearch, opts ...ReadOption) (*FoundLocks, error) {
-	options := readOptionsOf(opts)
-	options.wrong = cmp.Or(options.wrong, checkSearch(s.Skip, s.Limit, s.Path, s.Client, s.Host, s.After))
-	g := gathering[matches]{client: c, op: opSearch, prefix: s.Prefix, options: options}
-	g.fetch = func(ctx context.Context, one *Client, alone bool) (matches, error) {
-		search := one.searchAmong
+// and charges that work to the principal. The errors are those of [client.Client.ListLocks].
+func (c *Client) SearchLocks(ctx context.Context, s LockSearch, opts ...client.ReadOption) (*FoundLocks, error) {
+	if err := c.checkSearch(opSearch, s.Skip, s.Limit, s.Path, s.Client, s.Host, s.After); err != nil {
+		return nil, err
+	}
+	fetch := func(ctx context.Context, from *client.Cluster, alone bool) (matches, error) {
+		search := searchAmong
 		if alone {
-			search = one.searchOwn
+			search = searchCluster
 		}
-		l, err := search(ctx, s, options)
+		l, err := search(ctx, from, s, opts)
 		return matches{l, alone}, err
 	}
-	shares, err := g.gather(ctx)
+	parts, read, err := gather(ctx, c.target, opSearch, s.Prefix, opts, fetch)
 	if err != nil {
 		return nil, err
 	}
-	return mergeMatches(s, shares), nil
+	return mergeMatches(s, parts, read), nil
 }
 
 const opSearch = "search locks"
 
-// searchOwn searches the client's own cluster.
-func (c *Client) searchOwn(ctx context.Context, s LockSearch, options readOptions) (*lockstepv1.LockList, error) {
-	m := &lockstepv1.ListLocks{Prefix: s.Prefix, Consistency: options.consistency(), Limit: uint32(s.Limit), After: s.After}
+// searchCluster searches one cluster.
+func searchCluster(ctx context.Context, c *client.Cluster, s LockSearch, opts []client.ReadOption) (*lockstepv1.LockList, error) {
+	m := &lockstepv1.ListLocks{Prefix: s.Prefix, Limit: uint32(s.Limit), After: s.After}
 	m.Search = &lockstepv1.LockSearch{
 		Path: s.Path, Client: s.Client, Host: s.Host, Session: uint64(s.Session),
 		Order: lockstepv1.LockSearch_Order(s.Order), Skip: uint32(s.Skip),
 	}
-	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}
-	return readOwn(ctx, c, opSearch, s.Prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
+	f, err := backend.Of(c).ReadOnce(ctx, opSearch, s.Prefix, opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
+		m.Consistency = p.Consistency
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}
+	})
+	return expect(opSearch, f.GetLockList(), err)
 }
 
 // SessionOrder is the order of the sessions that a search finds. Ties are in the order of the numbers.
 type SessionOrder uint8
 
 const (
-	// SessionsByNumber is the order of [Client.ListSessions].
+	// SessionsByNumber is the order of [client.Cluster.ListSessions].
 	SessionsByNumber SessionOrder = iota
 	// SessionsByRemaining starts with those that are about to end. Both groups are ordered by the time that remains.
 	SessionsByRemaining
@@ -104,46 +109,48 @@ type SessionSearch struct {
 	Order       SessionOrder
 	Limit, Skip int
 	// After continues behind a number, and needs [SessionsByNumber].
-	After SessionID
+	After client.SessionID
 }
 
 // FoundSessions is the result of [Client.SearchSessions].
 type FoundSessions struct {
-	Sessions []SessionInfo `json:"sessions"`
+	Sessions []client.SessionInfo `json:"sessions"`
 	// Total counts all matches. Read.More is set if some of them follow Sessions.
-	Total uint64   `json:"total"`
-	Read  ReadInfo `json:"read"`
+	Total uint64          `json:"total"`
+	Read  client.ReadInfo `json:"read"`
 }
 
-// SearchSessions is like [Client.SearchLocks] for sessions and leases. [ReadWithoutLeases] applies.
-func (c *Client) SearchSessions(ctx context.Context, s SessionSearch, opts ...ReadOption) (*FoundSessions, error) {
-	options := readOptionsOf(opts)
-	options.wrong = cmp.Or(options.wrong, checkSearch(s.Skip, s.Limit, s.Client, s.Host))
-	m := &lockstepv1.ListSessions{
-		Consistency: options.consistency(), Limit: uint32(s.Limit), After: uint64(s.After), WithoutLeases: options.noLeases,
+// SearchSessions is like [Client.SearchLocks] for sessions and leases. [client.ReadWithoutLeases] applies.
+func (c *Client) SearchSessions(ctx context.Context, s SessionSearch, opts ...client.ReadOption) (*FoundSessions, error) {
+	const op = "search sessions"
+	if err := c.checkSearch(op, s.Skip, s.Limit, s.Client, s.Host); err != nil {
+		return nil, err
 	}
+	m := &lockstepv1.ListSessions{Limit: uint32(s.Limit), After: uint64(s.After)}
 	m.Search = &lockstepv1.SessionSearch{
 		Client: s.Client, Host: s.Host, Ending: s.Ending, Order: lockstepv1.SessionSearch_Order(s.Order), Skip: uint32(s.Skip),
 	}
-	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: m}}
-	l, err := read(ctx, c, "search sessions", "", options, frame, (*lockstepv1.NodeFrame).GetSessionList)
+	api := backend.Of(c.target)
+	f, err := api.Read(ctx, op, "", opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
+		m.Consistency, m.WithoutLeases = p.Consistency, p.WithoutLeases
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: m}}
+	})
+	l, err := expect(op, f.GetSessionList(), err)
 	if err != nil {
 		return nil, err
 	}
-	found := foundSessions(l)
-	forEach(found.Sessions, c.origin().session)
-	c.origin().read(&found.Read)
+	found := &FoundSessions{Sessions: convertAll(l.GetSessions(), api.SessionInfo), Total: l.GetTotal(), Read: api.ReadInfo(l.GetInfo())}
 	found.Read.More = l.GetMore()
 	return found, nil
 }
 
-// checkSearch returns why a search cannot be sent, or "".
-func checkSearch(skip, limit int, texts ...string) (wrong string) {
+// checkSearch returns an error if a search cannot be sent.
+func (c *Client) checkSearch(op string, skip, limit int, texts ...string) (err error) {
 	if min(skip, limit) < 0 || max(skip, limit) > math.MaxInt32 {
-		return "the limit or the number of matches to skip is negative or too large"
+		return invalid(op, "the limit or the number of matches to skip is negative or too large")
 	}
 	for _, text := range texts {
-		wrong = cmp.Or(wrong, checkString("a text to search for", text))
+		err = cmp.Or(err, backend.Of(c.target).CheckString(op, "a text to search for", text))
 	}
-	return wrong
+	return err
 }

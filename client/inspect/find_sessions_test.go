@@ -1,4 +1,4 @@
-package client_test
+package inspect_test
 
 import (
 	"fmt"
@@ -11,6 +11,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/clienttest"
+	"lockstep/client/inspect"
 	"lockstep/nodes/nodestest"
 )
 
@@ -34,7 +35,7 @@ func TestFindSessionsReturnsThoseThatAreNamed(t *testing.T) {
 		asked = append(asked, want...)
 		cluster.Clocks().Mono.Sleep(20 * time.Second)
 		for _, size := range []int{1, 4, 100} {
-			found, err := c.FindSessions(t.Context(), asked, client.ReadPageSize(size))
+			found, err := inspect.New(c).FindSessions(t.Context(), asked, client.ReadPageSize(size))
 			require.NoError(t, err)
 			var got []client.SessionID
 			for _, s := range found {
@@ -43,29 +44,8 @@ func TestFindSessionsReturnsThoseThatAreNamed(t *testing.T) {
 			require.Equal(t, want, got)
 			assert.InDelta(t, 40, found[1].Remaining.Seconds(), 1)
 		}
-		sessions, err := c.ListSessions(t.Context(), client.ReadWithoutLeases()).Collect()
+		sessions, err := c.Home().ListSessions(t.Context(), client.ReadWithoutLeases()).Collect()
 		require.NoError(t, err)
 		assert.Len(t, sessions, 1)
-	})
-}
-
-func TestPageTimeoutBoundsEachPageAndNotTheListing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		cluster := clienttest.Start(t, nodestest.Config{Nodes: 1})
-		c, _ := cluster.Connect(t)
-		for _, path := range []string{"/a", "/b"} {
-			_, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: path})
-			require.NoError(t, err)
-		}
-		list := c.ListSessions(t.Context(), client.ReadPageSize(1), client.ReadPageTimeout(time.Second))
-		for _, err := range list.All() {
-			require.NoError(t, err)
-			cluster.Clocks().Mono.Sleep(2 * time.Second)
-		}
-		cluster.Crash("n1")
-		began := cluster.Clocks().Mono.Now()
-		_, err := list.Collect()
-		require.ErrorIs(t, err, client.ErrUnavailable)
-		assert.Equal(t, time.Second, cluster.Clocks().Mono.Since(began))
 	})
 }

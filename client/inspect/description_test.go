@@ -1,4 +1,4 @@
-package client_test
+package inspect_test
 
 import (
 	"fmt"
@@ -12,6 +12,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/clienttest"
+	"lockstep/client/inspect"
 	"lockstep/nodes/nodestest"
 )
 
@@ -33,7 +34,7 @@ func TestDescriptionFollowsNestedSessionsAlsoWithoutAQuorum(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		blockedDeployment(t, c)
 		reader, _ := c.Connect(t)
-		x, err := reader.Describe(t.Context(), "/deploy/prod", 5)
+		x, err := inspect.New(reader).Describe(t.Context(), "/deploy/prod", 5)
 		require.NoError(t, err)
 		assert.Equal(t, "/deploy/prod is held by ci-7 for 1m10s; 1 has waited for 10s. ci-7 is itself waiting for /db, in a nested session.",
 			x.Description.Summary)
@@ -46,7 +47,7 @@ func TestDescriptionFollowsNestedSessionsAlsoWithoutAQuorum(t *testing.T) {
 		}
 		c.Sleep(5 * time.Second)
 		for _, path := range []string{"/deploy", "/deploy/prod/eu"} {
-			x, err = reader.Describe(t.Context(), path, 5, client.ReadStale(client.AnyAge))
+			x, err = inspect.New(reader).Describe(t.Context(), path, 5, client.ReadStale(client.AnyAge))
 			require.NoError(t, err)
 			assert.Contains(t, x.Description.Summary, "nobody can take it exclusively, because /deploy/prod is held")
 			require.Len(t, x.Description.Holders, 1)
@@ -61,8 +62,8 @@ func TestDescriptionOfALeaseAgreesWithTheService(t *testing.T) {
 		one, _ := clienttest.Start(t, nodestest.Config{}).Connect(t)
 		lease, err := one.AcquireLease(t.Context(), client.LeaseRequest{Path: "/a", And: []client.LockRequest{{Path: "/b"}}})
 		require.NoError(t, err)
-		other := func() client.DescribedHolder {
-			x, err := one.Describe(t.Context(), "/b", 1)
+		other := func() inspect.DescribedHolder {
+			x, err := inspect.New(one).Describe(t.Context(), "/b", 1)
 			require.NoError(t, err)
 			return x.Description.Holders[0]
 		}
@@ -89,13 +90,13 @@ func TestDescriptionShowsOnlyWhatThePrincipalMaySee(t *testing.T) {
 			{Principal: "guest", Path: "/db/users", Rights: admin.RightRead},
 		}}, 0, false))
 		guest, _ := c.ConnectAs(t, "guest")
-		x, err := guest.Describe(t.Context(), "/deploy/prod", 5)
+		x, err := inspect.New(guest).Describe(t.Context(), "/deploy/prod", 5)
 		require.NoError(t, err)
 		assert.NotContains(t, fmt.Sprint(x.Description), "/db")
 		assert.False(t, x.Waiters[0].Blockers[0].Nested)
 		assert.False(t, x.Description.Holders[0].MayRevoke)
 		assert.NotContains(t, x.Description.Holders[0].Outlook, "no connection", "its address is only hidden")
-		x, err = guest.Describe(t.Context(), "/db/users", 5)
+		x, err = inspect.New(guest).Describe(t.Context(), "/db/users", 5)
 		require.NoError(t, err)
 		assert.Equal(t, "/db/users has no holder; nobody waits.", x.Description.Summary)
 	})

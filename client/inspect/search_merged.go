@@ -1,4 +1,4 @@
-package client
+package inspect
 
 import (
 	"cmp"
@@ -11,6 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 // These are the limits of a node, which merged answers keep, too.
@@ -28,24 +30,24 @@ type matches struct {
 }
 
 // searchAmong fetches the first matches of one of several clusters. Any of them may be among those to skip, so it fetches more than that.
-func (c *Client) searchAmong(ctx context.Context, s LockSearch, options readOptions) (*lockstepv1.LockList, error) {
+func searchAmong(ctx context.Context, c *client.Cluster, s LockSearch, opts []client.ReadOption) (*lockstepv1.LockList, error) {
 	if s.Skip > maxFound {
 		return nil, invalid(opSearch, "at most %d matches can be skipped: narrow the search", maxFound)
 	}
 	first := s
 	first.Skip, first.Limit = 0, s.Skip+min(cmp.Or(s.Limit, defaultFound), maxFound)
-	all, err := c.searchOwn(ctx, first, options)
+	all, err := searchCluster(ctx, c, first, opts)
 	if err != nil {
 		return nil, err
 	}
 	for all.GetMore() && len(all.GetLocks()) <= s.Skip {
 		first.Skip = len(all.GetLocks())
-		next, err := c.searchOwn(ctx, first, options)
+		next, err := searchCluster(ctx, c, first, opts)
 		if err != nil {
 			return nil, err
 		}
 		if !slices.EqualFunc(all.GetInfo().GetRoutes().GetRoutes(), next.GetInfo().GetRoutes().GetRoutes(), sameRoute) {
-			return nil, errRerouted
+			return nil, &client.Error{Err: client.ErrInvalid, Reason: client.ReasonMoved} // gather retries
 		}
 		all.Locks = append(all.Locks, next.GetLocks()...)
 		all.Sessions = append(all.Sessions, next.GetSessions()...)
@@ -57,39 +59,37 @@ func (c *Client) searchAmong(ctx context.Context, s LockSearch, options readOpti
 func sameRoute(a, b *lockstepv1.Route) bool { return proto.Equal(a, b) }
 
 // mergeMatches returns the page that one cluster with all locks would have sent.
-func mergeMatches(s LockSearch, shares []share[matches]) *FoundLocks {
-	found := &FoundLocks{Read: readOf(shares, 0)}
-	unread := make([][]LockInfo, len(shares))
-	for i, share := range shares {
-		part := foundLocks(share.answer.LockList)
-		forEach(part.Locks, share.from.origin().lock)
-		forEach(part.Sessions, share.from.origin().session)
-		unread[i] = part.Locks
-		found.Total += part.Total
-		found.Sessions = append(found.Sessions, part.Sessions...)
-		found.Read.More = found.Read.More || share.answer.GetMore()
+func mergeMatches(s LockSearch, parts []part[matches], read client.ReadInfo) *FoundLocks {
+	found := &FoundLocks{Read: read}
+	unread := make([][]client.LockInfo, len(parts))
+	for i, p := range parts {
+		api := backend.Of(p.from)
+		unread[i] = convertAll(p.response.GetLocks(), api.LockInfo)
+		found.Total += p.response.GetTotal()
+		found.Sessions = append(found.Sessions, convertAll(p.response.GetSessions(), api.SessionInfo)...)
+		found.Read.More = found.Read.More || p.response.GetMore()
 	}
-	if shares[0].answer.alone {
+	if parts[0].response.alone {
 		found.Locks = unread[0]
 		return found
 	}
 	for range s.Skip + min(cmp.Or(s.Limit, defaultFound), maxFound) {
-		i := firstOf(unread, s.Order.compare)
+		i := backend.FirstOf(unread, s.Order.compare)
 		if i < 0 {
 			break
 		}
 		found.Locks, unread[i] = append(found.Locks, unread[i][0]), unread[i][1:]
-		if len(unread[i]) == 0 && shares[i].answer.GetMore() {
+		if len(unread[i]) == 0 && parts[i].response.GetMore() {
 			break // the next match may be one that was not sent
 		}
 	}
 	found.Locks = found.Locks[min(s.Skip, len(found.Locks)):]
-	found.Read.More = found.Read.More || firstOf(unread, s.Order.compare) >= 0
+	found.Read.More = found.Read.More || backend.FirstOf(unread, s.Order.compare) >= 0
 	return found
 }
 
 // compare orders the locks of different clusters. It compares durations, because each cluster has its own log time.
-func (o LockOrder) compare(a, b LockInfo) int {
+func (o LockOrder) compare(a, b client.LockInfo) int {
 	byAge, order := cmp.Compare(heldFor(b), heldFor(a)), 0
 	switch o {
 	case LocksByWaiters:
@@ -104,7 +104,7 @@ func (o LockOrder) compare(a, b LockInfo) int {
 }
 
 // heldFor returns the age of the oldest grant, or -1 if there is none.
-func heldFor(l LockInfo) time.Duration {
+func heldFor(l client.LockInfo) time.Duration {
 	age := time.Duration(-1)
 	for _, h := range l.Holders {
 		age = max(age, l.Now.Sub(h.SinceTime))
@@ -113,9 +113,9 @@ func heldFor(l LockInfo) time.Duration {
 }
 
 // wantedFor returns how long somebody has waited or polled for a lock, or -1 if nobody does.
-func wantedFor(l LockInfo) time.Duration {
+func wantedFor(l client.LockInfo) time.Duration {
 	age := time.Duration(-1)
-	for _, since := range []LogTime{l.WaitingSince, l.Attempts.RefusedSince} {
+	for _, since := range []client.LogTime{l.WaitingSince, l.Attempts.RefusedSince} {
 		if since != 0 {
 			age = max(age, l.Now.Sub(since))
 		}
@@ -124,17 +124,17 @@ func wantedFor(l LockInfo) time.Duration {
 }
 
 // mergeWaitGraphs keeps the order of each cluster's trees. Nodes do not send the sums of the waiting times, so it estimates them.
-func mergeWaitGraphs(shares []share[*lockstepv1.WaitGraph], limit int) *WaitGraph {
-	graph := &WaitGraph{Read: readOf(shares, 0)}
-	unread := make([][]BlockingLock, len(shares))
-	for i, share := range shares {
-		part := waitGraph(share.answer)
-		forEach(part.Roots, share.from.origin().blockingLock)
-		forEach(part.Sessions, share.from.origin().session)
-		unread[i] = part.Roots
-		graph.TotalRoots += part.TotalRoots
-		graph.TotalWaiters += part.TotalWaiters
-		graph.Sessions = append(graph.Sessions, part.Sessions...)
+func mergeWaitGraphs(parts []part[*lockstepv1.WaitGraph], read client.ReadInfo, limit int) *WaitGraph {
+	graph := &WaitGraph{Read: read}
+	unread := make([][]BlockingLock, len(parts))
+	for i, p := range parts {
+		unread[i] = convertAll(p.response.GetRoots(), blockingLock)
+		for j := range unread[i] {
+			unread[i][j].setCluster(p.from)
+		}
+		graph.TotalRoots += p.response.GetTotalRoots()
+		graph.TotalWaiters += p.response.GetTotalWaiters()
+		graph.Sessions = append(graph.Sessions, convertAll(p.response.GetSessions(), backend.Of(p.from).SessionInfo)...)
 	}
 	weight := func(l BlockingLock) float64 {
 		if l.Deadlock {
@@ -143,7 +143,7 @@ func mergeWaitGraphs(shares []share[*lockstepv1.WaitGraph], limit int) *WaitGrap
 		return float64(l.Waiters) * graph.Read.Of(l.Cluster).Now.Sub(l.WaitingSince).Seconds()
 	}
 	for range min(cmp.Or(limit, defaultRoots), maxRoots) {
-		i := firstOf(unread, func(a, b BlockingLock) int { return cmp.Compare(weight(b), weight(a)) })
+		i := backend.FirstOf(unread, func(a, b BlockingLock) int { return cmp.Compare(weight(b), weight(a)) })
 		if i < 0 {
 			break
 		}

@@ -1,10 +1,11 @@
-package client
+package inspect
 
 import (
 	"context"
-	"fmt"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
+	"lockstep/client/internal/backend"
 )
 
 // MaxExplained is the maximum number of waiters that Explain explains.
@@ -13,21 +14,21 @@ const MaxExplained = 100
 // Explanation says why the waiters of a lock wait.
 type Explanation struct {
 	// Lock is the lock as ListLocks returns it. Its state is LockFree if nobody uses the lock.
-	Lock  LockInfo `json:"lock"`
-	Rules Rules    `json:"rules"`
+	Lock  client.LockInfo `json:"lock"`
+	Rules client.Rules    `json:"rules"`
 	// Waiters lists the first waiters in the order in which they will be served.
 	Waiters []ExplainedWaiter `json:"waiters"`
 	// Sessions lists the sessions that the explanation mentions.
-	Sessions []SessionInfo `json:"sessions"`
+	Sessions []client.SessionInfo `json:"sessions"`
 	// Description is nil unless the explanation comes from Describe.
 	Description *Description `json:"-"`
 	// Read says which node answered, and how fresh the explanation is.
-	Read ReadInfo `json:"-"`
+	Read client.ReadInfo `json:"-"`
 }
 
 // ExplainedWaiter is a waiting request and what blocks it.
 type ExplainedWaiter struct {
-	WaiterInfo
+	client.WaiterInfo
 	// Blockers lists what must end before the request is granted.
 	Blockers []Blocker `json:"blockers"`
 	// More is set if there are more blockers than listed.
@@ -42,43 +43,51 @@ type Blocker struct {
 	Path string `json:"path"`
 	// Mode is the mode that the request needs at Path. It is 0 if Path lies below a lock that the
 	// request wants.
-	Mode   Mode       `json:"mode,omitempty"`
-	Holder *GrantInfo `json:"holder,omitempty"`
+	Mode   client.Mode       `json:"mode,omitempty"`
+	Holder *client.GrantInfo `json:"holder,omitempty"`
 	// WaitsFor is the path that the holder itself waits for, empty if it does not wait.
 	WaitsFor string `json:"waits_for,omitempty"`
 	// Nested is set if the holder waits for that path in a nested session.
 	Nested bool `json:"nested,omitempty"`
 	// TakeoverWait is the log time until which the holder's session releases nothing, because
 	// another process has just taken it over. It is 0 otherwise.
-	TakeoverWait LogTime        `json:"takeover_wait_ns,omitempty"`
-	LockDelay    *LockDelayInfo `json:"lock_delay,omitempty"`
+	TakeoverWait client.LogTime        `json:"takeover_wait_ns,omitempty"`
+	LockDelay    *client.LockDelayInfo `json:"lock_delay,omitempty"`
 	// Ahead is the first of the requests that are ahead in the queue.
-	Ahead *WaiterInfo `json:"ahead,omitempty"`
+	Ahead *client.WaiterInfo `json:"ahead,omitempty"`
 }
 
 // Explain says why the first waiters of the lock at path wait. It returns up to limit waiters, 1 to
 // MaxExplained. It returns the same errors as ListLocks.
-func (c *Client) Explain(ctx context.Context, path string, limit int, opts ...ReadOption) (*Explanation, error) {
+func (c *Client) Explain(ctx context.Context, path string, limit int, opts ...client.ReadOption) (*Explanation, error) {
 	return c.explain(ctx, &lockstepv1.Explain{Path: path}, limit, opts)
 }
 
 // Describe is like Explain, and also returns a Description.
-func (c *Client) Describe(ctx context.Context, path string, limit int, opts ...ReadOption) (*Explanation, error) {
+func (c *Client) Describe(ctx context.Context, path string, limit int, opts ...client.ReadOption) (*Explanation, error) {
 	return c.explain(ctx, &lockstepv1.Explain{Path: path, Describe: true}, limit, opts)
 }
 
-func (c *Client) explain(ctx context.Context, m *lockstepv1.Explain, limit int, opts []ReadOption) (*Explanation, error) {
-	options := readOptionsOf(opts)
+func (c *Client) explain(ctx context.Context, m *lockstepv1.Explain, limit int, opts []client.ReadOption) (*Explanation, error) {
+	const op = "explain"
 	if limit < 1 || limit > MaxExplained {
-		options.wrong = fmt.Sprintf("the limit is %d waiters: want 1 to %d", limit, MaxExplained)
+		return nil, invalid(op, "the limit is %d waiters: want 1 to %d", limit, MaxExplained)
 	}
-	m.Consistency, m.Limit = options.consistency(), uint32(limit)
-	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: m}}
-	x, from, err := readAtOwner(ctx, c, "explain", m.GetPath(), options, frame, (*lockstepv1.NodeFrame).GetExplanation)
+	f, from, err := backend.Of(c.target).ReadAtOwner(ctx, op, m.GetPath(), opts, func(p backend.ReadParams) *lockstepv1.ClientFrame {
+		m.Consistency, m.Limit = p.Consistency, uint32(limit)
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: m}}
+	})
+	response, err := expect(op, f.GetExplanation(), err)
 	if err != nil {
 		return nil, err
 	}
-	explained := explanation(x)
-	from.origin().explanation(explained)
-	return explained, nil
+	api := backend.Of(from)
+	x := explanation(response)
+	x.Lock = api.LockInfo(response.GetLock())
+	x.Sessions = convertAll(response.GetSessions(), api.SessionInfo)
+	x.Read = api.ReadInfo(response.GetInfo())
+	for i := range x.Waiters {
+		api.SetWaiterOrigin(&x.Waiters[i].WaiterInfo)
+	}
+	return x, nil
 }

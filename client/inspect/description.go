@@ -1,4 +1,6 @@
-package client
+package inspect
+
+import "lockstep/client"
 
 // Description is an explanation in English sentences. Their wording may change. They contain what other clients have written, so
 // escape them for the terminal or page that shows them.
@@ -14,7 +16,7 @@ type Description struct {
 
 // DescribedHolder describes a grant.
 type DescribedHolder struct {
-	Grant GrantInfo `json:"grant"`
+	Grant client.GrantInfo `json:"grant"`
 	// Says names the holder. Outlook says whether it is alive, and when the lock is freed if nobody acts.
 	Says    string `json:"says"`
 	Outlook string `json:"outlook"`
@@ -29,8 +31,8 @@ type DescribedHolder struct {
 
 // DescribedRequest describes a waiting request.
 type DescribedRequest struct {
-	Waiter WaiterID `json:"waiter"`
-	Says   string   `json:"says"`
+	Waiter client.WaiterID `json:"waiter"`
+	Says   string          `json:"says"`
 	// Because lists the reasons why it waits. Each continues the word "because".
 	Because []string `json:"because"`
 }

@@ -1,0 +1,305 @@
+package client
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/internal/backend"
+	"lockstep/client/validity"
+	"lockstep/transport"
+)
+
+// Cluster is a client's connection to one cluster. Unlike a [Client], it follows no routes: its
+// listings and watches cover only its own paths, and requests for other paths fail with
+// [ReasonMoved]. It is safe for concurrent use, and is closed with its Client.
+type Cluster struct {
+	backendHandle
+
+	// standalone is set if the cluster was dialed outside of a Client's routing. Its requests fail
+	// with ReasonMoving instead of waiting for a move to finish, and both callbacks are nil.
+	standalone bool
+	// reportHealth is called periodically, with whether the cluster is unresponsive.
+	reportHealth func(unresponsive bool)
+	// sameClient reports whether another cluster belongs to the same Client.
+	sameClient func(*Cluster) bool
+
+	health clusterHealth
+	// refreshing has an element while the router reads this cluster's table.
+	refreshing chan struct{}
+	federated  atomic.Bool
+	// federation, if not empty, is the one to which nodes must belong. A cluster that has lost its table would grant every path.
+	federation string
+
+	// reporting is set while a long wait is reported.
+	reporting atomic.Bool
+
+	cfg  Config
+	deps Deps
+	rng  *rng
+	log  *slog.Logger
+	// links begins with the Config.Connections links for sessions.
+	links []*link
+	// reader carries watches and stale reads: the first link, or with Config.NearestReads a further one.
+	reader *link
+
+	ctx  context.Context
+	stop context.CancelCauseFunc
+	// running counts the client's goroutines that Close waits for.
+	running sync.WaitGroup
+	// closing ensures that Deps.Closed is called once.
+	closing sync.Once
+	// defaultSession is the session of Acquire and Do.
+	defaultSession defaultSession
+	// lastOwner is the last owner that was given to a lock handle. Its number is never used again, not even in another cluster.
+	lastOwner *atomic.Uint64
+	// lastCall numbers the calls for the observer.
+	lastCall atomic.Uint64
+
+	mu sync.Mutex
+	// endpoints comes from the Config, or from the last call of Deps.Endpoints.
+	endpoints []string
+	// listed has the addresses of the cluster according to its federation.
+	listed []string
+	name   string
+	// clusterID is the cluster ID that the first node with one has sent.
+	clusterID string
+	epoch     uint64
+	// serves reports whether the cluster has served in this epoch. Until then, the epoch may come from a node that was
+	// restored by mistake.
+	serves  bool
+	leader  *lockstepv1.Member
+	members []*lockstepv1.Member
+	// led is the last list of members from a node that knew a leader. A removed node names outdated ones.
+	led     []*lockstepv1.Member
+	nextKey int
+}
+
+// newCluster returns a standalone cluster that does nothing before start.
+func newCluster(cfg Config, deps Deps) *Cluster {
+	c := &Cluster{
+		cfg: cfg, deps: deps, rng: &rng{rng: deps.Rand}, log: deps.Logger, name: cfg.Cluster, endpoints: cfg.Endpoints,
+		standalone: true, refreshing: make(chan struct{}, 1), lastOwner: new(atomic.Uint64),
+	}
+	c.backendHandle = backend.NewHandle(internalAPI{target: c, cluster: c})
+	c.defaultSession.sem = make(chan struct{}, 1)
+	c.lastOwner.Store(uint64(firstAutomaticOwner) - 1)
+	if c.log == nil {
+		c.log = slog.New(slog.DiscardHandler)
+	}
+	c.ctx, c.stop = context.WithCancelCause(context.Background())
+	for i := range cfg.Connections {
+		c.links = append(c.links, newLink(c, i))
+	}
+	c.reader = c.links[0]
+	if cfg.NearestReads {
+		c.reader = newLink(c, len(c.links))
+		c.reader.nearest = true
+		c.links = append(c.links, c.reader)
+	}
+	return c
+}
+
+func (c *Cluster) start() {
+	for _, l := range c.links {
+		l.start()
+	}
+}
+
+func (c *Cluster) close() {
+	c.disconnect()
+	c.releaseDeps()
+}
+
+func (c *Cluster) disconnect() {
+	c.defaultSession.end(c)
+	c.stop(&Error{Err: ErrUnavailable, Reason: ReasonClosed})
+	for _, l := range c.links {
+		for _, s := range l.close() {
+			s.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
+		}
+	}
+	c.running.Wait()
+}
+
+func (c *Cluster) releaseDeps() {
+	if c.deps.Closed != nil {
+		c.closing.Do(c.deps.Closed)
+	}
+}
+
+// Name returns the name of the cluster.
+func (c *Cluster) Name() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.name
+}
+
+// Epoch returns the cluster's epoch, as last reported by a node.
+func (c *Cluster) Epoch() uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.epoch
+}
+
+// Members returns the members of the cluster, as last reported by a node.
+func (c *Cluster) Members() []Member {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	members := make([]Member, len(c.members))
+	for i, m := range c.members {
+		members[i] = member(m)
+	}
+	return members
+}
+
+func (c *Cluster) newOwner() OwnerID { return OwnerID(c.lastOwner.Add(1)) }
+
+// reserveOwner ensures that NewOwner does not return this owner, which another process has used.
+func (c *Cluster) reserveOwner(used OwnerID) {
+	for {
+		last := c.lastOwner.Load()
+		if uint64(used) <= last || c.lastOwner.CompareAndSwap(last, uint64(used)) {
+			return
+		}
+	}
+}
+
+// now reads the three clocks.
+func (c *Cluster) now() validity.Reading {
+	k := c.deps.Clocks
+	return validity.Reading{Mono: k.Mono.Now(), Boot: k.Boot(), Wall: k.Wall()}
+}
+
+func (c *Cluster) mono() clockwork.Clock { return c.deps.Clocks.Mono }
+
+func (c *Cluster) withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	return clockwork.WithTimeout(ctx, c.mono(), d)
+}
+
+// pause waits after attempt n, before the next one. It returns false if ctx ended.
+func (c *Cluster) pause(ctx context.Context, n int) bool {
+	timer := c.mono().NewTimer(c.backoffFor(n))
+	defer timer.Stop()
+	select {
+	case <-timer.Chan():
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func (c *Cluster) backoffFor(n int) time.Duration {
+	return pause(n, c.cfg.BackoffMin, c.cfg.BackoffMax, c.rng.draw)
+}
+
+// noteLeader stores the address of the leader that a node has named.
+func (c *Cluster) noteLeader(leader *lockstepv1.Member) {
+	if leader.GetAddress() == "" {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.leader = leader
+}
+
+// candidates returns the addresses to try: the leader's first, then the other members and endpoints
+// in random order. With Config.PreferEndpoints, the endpoints come before all others. It leaves out the
+// address to avoid unless there is no other.
+func (c *Cluster) candidates(avoid string) []string {
+	c.mu.Lock()
+	endpoints := c.endpoints
+	addresses := slices.Clone(endpoints)
+	for _, m := range slices.Concat(c.members, c.led) {
+		addresses = append(addresses, m.GetAddress())
+	}
+	leader := c.leader.GetAddress()
+	c.mu.Unlock()
+	slices.Sort(addresses)
+	addresses = slices.DeleteFunc(slices.Compact(addresses), func(a string) bool { return a == "" || a == leader })
+	c.rng.shuffle(len(addresses), func(i, j int) { addresses[i], addresses[j] = addresses[j], addresses[i] })
+	if leader != "" {
+		addresses = slices.Insert(addresses, 0, leader)
+	}
+	if c.cfg.OnlyEndpoints {
+		addresses = slices.DeleteFunc(addresses, func(a string) bool { return !slices.Contains(endpoints, a) })
+	}
+	if c.cfg.PreferEndpoints {
+		slices.SortStableFunc(addresses, func(a, b string) int { return preference(endpoints, a) - preference(endpoints, b) })
+	}
+	addresses = c.withListed(addresses)
+	if others := slices.DeleteFunc(slices.Clone(addresses), func(a string) bool { return a == avoid }); len(others) > 0 {
+		return others
+	}
+	return addresses
+}
+
+// mayDial reports whether the client may use an address that a node has named.
+func (c *Cluster) mayDial(address string) bool {
+	return address != "" && (!c.cfg.OnlyEndpoints || slices.Contains(c.known(), address))
+}
+
+// prefetchLocked lets the network look up all names that the client may need after a failure.
+func (c *Cluster) prefetchLocked() {
+	network, can := c.deps.Network.(transport.Prefetcher)
+	if !can {
+		return
+	}
+	addresses := slices.Clone(c.endpoints)
+	for _, m := range c.members {
+		addresses = append(addresses, m.GetAddress())
+	}
+	network.Prefetch(addresses)
+}
+
+// known returns the endpoints that the client uses now.
+func (c *Cluster) known() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.endpoints
+}
+
+// reloadEndpoints asks for the endpoints once more, because no node has answered at any known address.
+func (c *Cluster) reloadEndpoints() {
+	if c.deps.Endpoints == nil {
+		return
+	}
+	now, before := c.deps.Endpoints(), c.known()
+	if len(now) == 0 || slices.Equal(now, before) {
+		return
+	}
+	c.log.Warn("the configured endpoints have changed", "endpoints", now, "before", before)
+	c.mu.Lock()
+	c.endpoints = now
+	c.mu.Unlock()
+}
+
+// preference returns 0 for an endpoint, and 1 for any other address.
+func preference(endpoints []string, address string) int {
+	if slices.Contains(endpoints, address) {
+		return 0
+	}
+	return 1
+}
+
+// leastLoadedLink returns the link with the fewest sessions.
+func (c *Cluster) leastLoadedLink() *link {
+	best, fewest := c.links[0], -1
+	c.mu.Lock()
+	c.nextKey++
+	start := c.nextKey
+	c.mu.Unlock()
+	for i := range c.cfg.Connections {
+		l := c.links[(start+i)%c.cfg.Connections]
+		if n := l.load(); fewest < 0 || n < fewest {
+			best, fewest = l, n
+		}
+	}
+	return best
+}

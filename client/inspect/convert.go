@@ -1,0 +1,43 @@
+package inspect
+
+import (
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
+	"lockstep/client/internal/backend"
+	"lockstep/internal/point"
+)
+
+// The functions that translate messages are generated from these lines; internal/generate explains them.
+//
+//lockstep:copy grantInfo(*lockstepv1.Grant) client.GrantInfo TraceID=TraceId
+//lockstep:copy waiterInfo(*lockstepv1.Waiter) client.WaiterInfo Cluster=-
+//lockstep:copy explanation(*lockstepv1.Explanation) *Explanation Lock=- Sessions=- Read=-
+//lockstep:copy explained(*lockstepv1.ExplainedWaiter) ExplainedWaiter WaiterInfo=Waiter Blockers=InTheWay
+//lockstep:copy blockingLock(*lockstepv1.BlockingLock) BlockingLock Cluster=-
+
+func position(p *lockstepv1.Position) client.Position {
+	return client.Position(point.At(p.GetIndex(), p.GetN()))
+}
+
+func convertAll[M, T any](messages []M, convert func(M) T) (all []T) {
+	for _, m := range messages {
+		all = append(all, convert(m))
+	}
+	return all
+}
+
+// setCluster records throughout a tree which cluster it came from.
+func (l *BlockingLock) setCluster(from *client.Cluster) {
+	api := backend.Of(from)
+	l.Cluster = api.Origin()
+	for i := range l.Holders {
+		api.SetGrantOrigin(&l.Holders[i])
+	}
+	for i := range l.Requests {
+		r := &l.Requests[i]
+		api.SetWaiterOrigin(&r.Waiter)
+		for j := range r.Holds {
+			r.Holds[j].setCluster(from)
+		}
+	}
+}

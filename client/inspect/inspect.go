@@ -1,0 +1,53 @@
+package inspect
+
+import (
+	"context"
+	"fmt"
+
+	"lockstep/client"
+	"lockstep/client/internal/backend"
+)
+
+// Client sends diagnostic reads. It is safe for concurrent use, cheap to create, and does not need
+// to be closed.
+//
+// In a federation, reads about locks go to the clusters that own them, and reads about sessions go
+// to the home cluster.
+type Client struct{ target client.Target }
+
+// New returns a Client that uses the connections of c. If c is a [client.Cluster], all reads go to
+// that cluster.
+func New(c client.Target) *Client { return &Client{c} }
+
+// part is one cluster's response to a read of a prefix.
+type part[R backend.Response] struct {
+	from     *client.Cluster
+	response R
+}
+
+// gather returns responses that cover each path of a prefix exactly once. fetch reads from one
+// cluster, and alone tells it that no other cluster is involved.
+func gather[R backend.Response](
+	ctx context.Context, t client.Target, op, prefix string, opts []client.ReadOption,
+	fetch func(ctx context.Context, from *client.Cluster, alone bool) (R, error),
+) (parts []part[R], read client.ReadInfo, err error) {
+	fetchAny := func(ctx context.Context, from *client.Cluster, alone bool) (backend.Response, error) {
+		return fetch(ctx, from, alone)
+	}
+	read, err = backend.Of(t).Gather(ctx, op, prefix, opts, fetchAny, func(from *client.Cluster, r backend.Response) {
+		parts = append(parts, part[R]{from, r.(R)})
+	})
+	return parts, read, err
+}
+
+// expect returns a response body, or an error if the request failed or the response has another type.
+func expect[T any](op string, body *T, err error) (*T, error) {
+	if err == nil && body == nil {
+		err = &client.Error{Op: op, Err: client.ErrInvalid, Reason: client.ReasonVersion, Detail: fmt.Sprintf("the response is not a %T", body)}
+	}
+	return body, err
+}
+
+func invalid(op, format string, args ...any) error {
+	return &client.Error{Op: op, Err: client.ErrInvalid, Detail: fmt.Sprintf(format, args...)}
+}

@@ -1,0 +1,44 @@
+package backend
+
+import lockstepv1 "lockstep/api/lockstep/v1"
+
+// Handle holds the internal API of the struct that embeds it.
+type Handle[API any] struct{ api API }
+
+// NewHandle returns a handle that holds api.
+func NewHandle[API any](api API) Handle[API] { return Handle[API]{api} }
+
+func (h *Handle[API]) handle() *Handle[API] { return h }
+
+// Provider is a type that embeds a [Handle].
+type Provider[API any] interface{ handle() *Handle[API] }
+
+var _ Provider[any] = (*Handle[any])(nil)
+
+// Of returns the internal API of a Client or a Cluster.
+func Of[API any](p Provider[API]) API { return p.handle().api }
+
+// ReadParams holds the read options that go into a request.
+type ReadParams struct {
+	Consistency   *lockstepv1.Consistency
+	PageSize      uint32
+	WithoutLeases bool
+}
+
+// BuildRead builds a read request.
+type BuildRead func(ReadParams) *lockstepv1.ClientFrame
+
+// Response is one cluster's response to a read of a prefix.
+type Response interface{ GetInfo() *lockstepv1.ReadInfo }
+
+// FirstOf returns the index of the list whose first item comes first, or -1 if all are empty.
+// It is used to merge the sorted responses of several clusters.
+func FirstOf[T any](lists [][]T, compare func(a, b T) int) int {
+	first := -1
+	for i, items := range lists {
+		if len(items) > 0 && (first < 0 || compare(items[0], lists[first][0]) < 0) {
+			first = i
+		}
+	}
+	return first
+}

@@ -1,0 +1,35 @@
+package client_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/clienttest"
+	"lockstep/nodes/nodestest"
+)
+
+func TestPageTimeoutBoundsEachPageAndNotTheListing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := clienttest.Start(t, nodestest.Config{Nodes: 1})
+		c, _ := cluster.Connect(t)
+		for _, path := range []string{"/a", "/b"} {
+			_, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: path})
+			require.NoError(t, err)
+		}
+		list := c.Home().ListSessions(t.Context(), client.ReadPageSize(1), client.ReadPageTimeout(time.Second))
+		for _, err := range list.All() {
+			require.NoError(t, err)
+			cluster.Clocks().Mono.Sleep(2 * time.Second)
+		}
+		cluster.Crash("n1")
+		began := cluster.Clocks().Mono.Now()
+		_, err := list.Collect()
+		require.ErrorIs(t, err, client.ErrUnavailable)
+		assert.Equal(t, time.Second, cluster.Clocks().Mono.Since(began))
+	})
+}
