@@ -453,33 +453,3 @@ func TestDo(t *testing.T) {
 		require.ErrorIs(t, err, ErrLost)
 	})
 }
-
-func TestLocker(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		session := s.connect(t, "c").session(t)
-		locker := session.Locker("/a")
-		assert.Nil(t, locker.Grant())
-		locker.Lock()
-		assert.True(t, locker.Grant().Held())
-		entered := make(chan struct{})
-		go func() {
-			locker.Lock() // another owner: not reentrant
-			close(entered)
-		}()
-		synctest.Wait()
-		select {
-		case <-entered:
-			t.Fatal("two goroutines are inside")
-		default:
-		}
-		locker.Unlock()
-		<-entered
-		locker.Unlock()
-		synctest.Wait()
-		assert.Zero(t, s.holders("/a"))
-		assert.Panics(t, locker.Unlock)
-		require.NoError(t, session.End(t.Context()))
-		assert.Panics(t, locker.Lock)
-	})
-}

@@ -153,8 +153,15 @@ func (s *Session) accepts() bool {
 // answer or was busy, or the lock or session was lost. After ErrOutcomeUnknown, the first request may
 // also take effect. ErrHeld and ErrTimeout are not retryable: the lock may stay held for long.
 func Retryable(err error) bool {
-	return !errors.Is(err, ReasonClosed) && !errors.Is(err, ReasonTakenOver) &&
-		(errors.Is(err, ErrSessionExpired) || retryable(err))
+	switch {
+	case errors.Is(err, ReasonClosed), errors.Is(err, ReasonTakenOver):
+		return false
+	case errors.Is(err, ErrSessionExpired):
+		return true
+	case errors.Is(err, ErrNotPermitted), errors.Is(err, ReasonNotHeld):
+		return false
+	}
+	return errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, ErrLost)
 }
 
 // Backoff waits before a request is tried again. The time is random and grows with the

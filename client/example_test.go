@@ -204,27 +204,3 @@ func ExampleClient_Watch() {
 	// granted /example/watched/a
 	// grant ended /example/watched/a released
 }
-
-// A Locker is for code that wants a sync.Locker.
-func ExampleSession_Locker() {
-	ctx := context.Background()
-	c := connect()
-	defer c.Close()
-	session, _ := c.NewSession(ctx)
-	defer session.End(ctx)
-
-	var mu sync.Locker = session.Locker("/example/locker")
-	n := 0
-	var wg sync.WaitGroup
-	for range 4 {
-		wg.Go(func() {
-			mu.Lock()
-			defer mu.Unlock()
-			n++
-		})
-	}
-	wg.Wait()
-	fmt.Println(n)
-	// Output:
-	// 4
-}

@@ -291,10 +291,10 @@ func (c *burst) quit(r *rand.Rand) Action {
 	return a
 }
 
-// useLibrary acquires locks through client functions other than lock handles.
+// useLibrary acquires a lock once and releases it, half of the time through Do.
 func (c *burst) useLibrary(r *rand.Rand) Action {
 	a := c.acquire(r)
-	a.Through = random.Pick(r, DoFunc, Locker)
+	a.Through = random.Pick(r, DoFunc, Handle)
 	a.Again, a.End = 0, EndRelease
 	return a
 }

@@ -47,10 +47,8 @@ const (
 	Handle Through = 1
 	// DoFunc is client.Do.
 	DoFunc Through = 2
-	// Locker is a client.Locker, which has no options for wait, hold or timeout.
-	Locker Through = 3
 	// Client is client.Client.Acquire, which finds the cluster and keeps a session by itself.
-	Client Through = 4
+	Client Through = 3
 )
 
 // End is how a grant ends.
@@ -90,7 +88,7 @@ var (
 	}
 	becomes  = append([]string{NoMode: "none"}, modes[1:]...)
 	writes   = []string{WritesNothing: "nothing", WritesToStay: "to-stay", WritesToGo: "to-go"}
-	throughs = []string{Handle: "handle", DoFunc: "do", Locker: "locker", Client: "client"}
+	throughs = []string{Handle: "handle", DoFunc: "do", Client: "client"}
 	ends     = []string{
 		EndRelease: "release", EndKeep: "keep", EndAbandon: "abandon", EndSessionToo: "end-session",
 		EndLeave: "leave", EndCrash: "crash",

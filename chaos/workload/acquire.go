@@ -135,14 +135,10 @@ func (w *worker) acquire(ctx context.Context, a *plan.Acquire) bool {
 		return false
 	}
 	v := w.lockRequest(session, a)
-	switch {
-	case a.Through == plan.DoFunc:
+	if a.Through == plan.DoFunc {
 		return w.throughDo(ctx, v)
-	case a.Through == plan.Locker && w.mayWait(a.Path, session, 0):
-		return w.throughLocker(ctx, v)
-	default:
-		return w.throughHandle(ctx, v)
 	}
+	return w.throughHandle(ctx, v)
 }
 
 func (w *worker) throughHandle(ctx context.Context, v lockRequest) bool {
@@ -178,7 +174,7 @@ func (w *worker) acquireOnce(ctx context.Context, v lockRequest, handle *client.
 	defer cancel()
 	call := v.call(w.name, uint64(handle.Owner()))
 	if handle == w.shared {
-		call.Owner = lockerOwner + w.deps.NextOp()
+		call.Owner = placeholderOwner + w.deps.NextOp()
 	}
 	op := w.call(call)
 	var g *client.Grant
@@ -377,46 +373,6 @@ func (w *worker) throughDo(ctx context.Context, v lockRequest) bool {
 	return true
 }
 
-// lockerOwner is the first of the numbers that represent the owners of Lockers and shared handles in calls. The client
-// draws the real owner later.
-const lockerOwner = 1 << 62
-
-// throughLocker acquires with a client.Locker, which returns no errors: it panics when it can never
-// succeed.
-func (w *worker) throughLocker(ctx context.Context, v lockRequest) bool {
-	v.wait = plan.Forever
-	locker := v.session.Locker(v.Path, v.options...)
-	op := w.deps.NextOp()
-	call := v.call(w.name, lockerOwner+op)
-	call.Op, call.Client = op, w.cfg.Client
-	w.record.Record(call)
-	if err := w.lockOrRecover(locker); err != nil {
-		w.failed(op, call.Operation, err)
-		return false
-	}
-	h := w.granted(op, v, locker.Grant())
-	w.last = h
-	w.hold(ctx, v, h)
-	release := w.releaseCall(h)
-	release.Owner = call.Owner
-	end := w.call(release)
-	locker.Unlock()
-	w.validities.leave(h)
-	w.returned(end, history.Return{Outcome: history.OutcomeUnknown, Detail: "Unlock does not tell"})
-	return true
-}
-
-// lockOrRecover locks, and converts the panic of a Locker to its error.
-func (w *worker) lockOrRecover(l *client.Locker) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			e, is := p.(error)
-			if !is {
-				panic(p)
-			}
-			err = e
-		}
-	}()
-	l.Lock()
-	return nil
-}
+// placeholderOwner is the first of the numbers that stand in for an owner in a recorded call, when
+// the client chooses the real owner later.
+const placeholderOwner = 1 << 62

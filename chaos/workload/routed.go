@@ -36,7 +36,7 @@ func (s *slot) sessionFor(ctx context.Context, worker, path string) *client.Sess
 func (w *worker) throughClient(ctx context.Context, v lockRequest) bool {
 	bounded, cancel := w.within(ctx, v.Timeout)
 	defer cancel()
-	call := v.call(w.name, lockerOwner+w.deps.NextOp())
+	call := v.call(w.name, placeholderOwner+w.deps.NextOp())
 	op := w.call(call)
 	g, err := w.client.Acquire(bounded, v.Path, slices.Concat(v.options, v.acquireOptions())...)
 	if err != nil {

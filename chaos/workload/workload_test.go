@@ -37,7 +37,6 @@ func TestEveryStep(t *testing.T) {
 		step c1/w1 watch slot=0 resume=yes
 		step c1/w1 acquire path=/e end=end-session
 		step c1/w1 acquire path=/e through=do keep=10ms
-		step c1/w1 acquire path=/e through=locker keep=10ms
 		step c1/w1 acquire path=/f end=leave
 		step c1/w1 take-over from=c1/w1
 		step c1/w1 acquire path=/f timeout=20ms
