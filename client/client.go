@@ -40,7 +40,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 		return nil, err
 	}
 	if r := c.router; r.lacksTable() {
-		r.refresh(ctx, home, r.lacksTable)
+		r.reloadTable(ctx, home, r.lacksTable)
 	}
 	return c, nil
 }

@@ -31,9 +31,9 @@ type Cluster struct {
 	sameClient func(*Cluster) bool
 
 	health clusterHealth
-	// refreshing has an element while the router reads this cluster's table.
-	refreshing chan struct{}
-	federated  atomic.Bool
+	// reloading has an element while the router reads this cluster's table.
+	reloading chan struct{}
+	federated atomic.Bool
 	// federation, if not empty, is the one to which nodes must belong. A cluster that has lost its table would grant every path.
 	federation string
 
@@ -85,7 +85,7 @@ type Cluster struct {
 func newCluster(cfg Config, deps Deps) *Cluster {
 	c := &Cluster{
 		cfg: cfg, deps: deps, rng: &rng{rng: deps.Rand}, log: deps.Logger, name: cfg.Cluster, endpoints: cfg.Endpoints,
-		standalone: true, refreshing: make(chan struct{}, 1), lastOwner: new(atomic.Uint64),
+		standalone: true, reloading: make(chan struct{}, 1), lastOwner: new(atomic.Uint64),
 	}
 	c.backendHandle = backend.NewHandle(internalAPI{target: c, cluster: c})
 	c.defaultSession.sem = make(chan struct{}, 1)

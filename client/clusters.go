@@ -109,7 +109,7 @@ func (c *Client) find(ctx context.Context, cluster string) (*Cluster, error) {
 	if one, err := c.In(cluster); err == nil {
 		return one, err
 	}
-	c.router.refresh(ctx, c.home, func() bool { return c.router.table.Load() == nil })
+	c.router.reloadTable(ctx, c.home, func() bool { return c.router.table.Load() == nil })
 	if _, err := c.Clusters(ctx); err != nil {
 		return nil, err
 	}

@@ -56,8 +56,8 @@ type link struct {
 	seekTries int
 	seekAfter time.Time
 	checkAt   time.Time
-	// surveyAt is when a link to the nearest node next compares the nodes.
-	surveyAt time.Time
+	// measureAt is when a link to the nearest node next compares the nodes.
+	measureAt time.Time
 
 	breaker breaker
 }
@@ -135,7 +135,7 @@ func (l *link) adopt(c *conn) {
 	l.why = nil
 	c.heard = now
 	l.noteRoundLocked(nil)
-	l.checkAt, l.surveyAt = now.Add(leaderCheckInterval), now.Add(surveyInterval)
+	l.checkAt, l.measureAt = now.Add(leaderCheckInterval), now.Add(measureInterval)
 	c.beats, c.read = newBeats(), make(chan struct{})
 	if !l.readied {
 		l.readied = true

@@ -12,29 +12,31 @@ import (
 )
 
 const (
-	// surveyInterval is how often a link to the nearest node compares all nodes.
-	surveyInterval = time.Minute
-	// surveyPings is how many round trips are measured. The shortest counts.
-	surveyPings = 3
+	// measureInterval is how often a link to the nearest node compares all nodes.
+	measureInterval = time.Minute
+	// measurePings is how many round trips are measured. The shortest counts.
+	measurePings = 3
 	// Round trips are equal if they differ by less than equalWithin plus 1/equalPart of the shorter one.
 	equalWithin = time.Millisecond
 	equalPart   = 5
 )
 
-// surveyed is a new connection with its round trip.
-type surveyed struct {
+// measuredNode is a new connection with its round trip.
+type measuredNode struct {
 	dialResult
 	roundTrip time.Duration
 }
 
 // informed reports whether the node knows a leader. Otherwise it has no new events.
-func (s surveyed) informed() bool { return s.err == nil && s.conn.welcome.GetLeader().GetNode() != "" }
+func (s measuredNode) informed() bool {
+	return s.err == nil && s.conn.welcome.GetLeader().GetNode() != ""
+}
 
-func (l *link) surveyIfDue(n *conn, now time.Time) {
+func (l *link) measureIfDue(n *conn, now time.Time) {
 	l.mu.Lock()
-	due := now.After(l.surveyAt)
+	due := now.After(l.measureAt)
 	if due {
-		l.surveyAt = now.Add(surveyInterval/2 + time.Duration(l.client.rng.draw(int64(surveyInterval))))
+		l.measureAt = now.Add(measureInterval/2 + time.Duration(l.client.rng.draw(int64(measureInterval))))
 	}
 	l.mu.Unlock()
 	if due {
@@ -44,7 +46,7 @@ func (l *link) surveyIfDue(n *conn, now time.Time) {
 
 // connectNearest is connect for a link to the nearest node. current is the name of the node that it uses, or empty.
 func (l *link) connectNearest(ctx context.Context, avoid, current string) (*conn, error) {
-	found, errs := l.survey(ctx, avoid)
+	found, errs := l.measureNodes(ctx, avoid)
 	if len(found) == 0 {
 		return nil, &roundError{errs: errs}
 	}
@@ -60,14 +62,14 @@ func (l *link) connectNearest(ctx context.Context, avoid, current string) (*conn
 
 // nearestOf returns the least loaded of the nodes with the shortest round trip. It is more tolerant with the current node, so that
 // noise and the client's own load do not move the client back and forth.
-func nearestOf(found []surveyed, current string) *conn {
-	if slices.ContainsFunc(found, surveyed.informed) {
-		found = slices.DeleteFunc(found, func(s surveyed) bool { return !s.informed() })
+func nearestOf(found []measuredNode, current string) *conn {
+	if slices.ContainsFunc(found, measuredNode.informed) {
+		found = slices.DeleteFunc(found, func(s measuredNode) bool { return !s.informed() })
 	}
-	slices.SortStableFunc(found, func(a, b surveyed) int { return cmp.Compare(a.conn.welcome.GetLoad(), b.conn.welcome.GetLoad()) })
-	shortest := slices.MinFunc(found, func(a, b surveyed) int { return cmp.Compare(a.roundTrip, b.roundTrip) }).roundTrip
+	slices.SortStableFunc(found, func(a, b measuredNode) int { return cmp.Compare(a.conn.welcome.GetLoad(), b.conn.welcome.GetLoad()) })
+	shortest := slices.MinFunc(found, func(a, b measuredNode) int { return cmp.Compare(a.roundTrip, b.roundTrip) }).roundTrip
 	tolerance := equalWithin + shortest/equalPart
-	best := found[slices.IndexFunc(found, func(s surveyed) bool { return s.roundTrip < shortest+tolerance })].conn
+	best := found[slices.IndexFunc(found, func(s measuredNode) bool { return s.roundTrip < shortest+tolerance })].conn
 	for _, s := range found {
 		if s.conn.node() == current && s.roundTrip < shortest+2*tolerance && s.conn.welcome.GetLoad() <= best.welcome.GetLoad()+1 {
 			return s.conn
@@ -76,12 +78,12 @@ func nearestOf(found []surveyed, current string) *conn {
 	return best
 }
 
-// survey measures all candidates at once, and those that their answers name. It gives up on the rest once they are much slower than
+// measureNodes measures all candidates at once, and those that their answers name. It gives up on the rest once they are much slower than
 // a node that knows a leader.
-func (l *link) survey(ctx context.Context, avoid string) (found []surveyed, errs []error) {
+func (l *link) measureNodes(ctx context.Context, avoid string) (found []measuredNode, errs []error) {
 	ctx, cancel := l.client.withTimeout(ctx, 2*l.client.cfg.DialTimeout)
 	defer cancel()
-	results, dialled := make(chan surveyed), map[string]bool{}
+	results, dialled := make(chan measuredNode), map[string]bool{}
 	var enough <-chan time.Time
 	for {
 		for _, address := range l.client.candidates(avoid) {
@@ -103,21 +105,21 @@ func (l *link) survey(ctx context.Context, avoid string) (found []surveyed, errs
 			}
 			found = append(found, s)
 			if enough == nil && s.informed() {
-				enough = l.client.mono().After(hedgeDelay + 2*surveyPings*s.roundTrip)
+				enough = l.client.mono().After(hedgeDelay + 2*measurePings*s.roundTrip)
 			}
 		}
 	}
 }
 
 // measure connects to a node and pings it.
-func (l *link) measure(ctx context.Context, address string) surveyed {
+func (l *link) measure(ctx context.Context, address string) measuredNode {
 	n, err := l.openConn(ctx, address)
 	if err != nil {
-		return surveyed{dialResult: dialResult{err: err}}
+		return measuredNode{dialResult: dialResult{err: err}}
 	}
 	stop := context.AfterFunc(ctx, func() { n.close(context.Cause(ctx)) })
 	shortest := n.detector.roundTrip
-	for i := 0; i < surveyPings && err == nil; i++ {
+	for i := 0; i < measurePings && err == nil; i++ {
 		sent := l.client.mono().Now()
 		err = n.pingUnused()
 		shortest = min(shortest, l.client.mono().Since(sent))
@@ -127,9 +129,9 @@ func (l *link) measure(ctx context.Context, address string) surveyed {
 	}
 	if err != nil {
 		n.close(err)
-		return surveyed{dialResult: dialResult{err: fmt.Errorf("%s: %w", address, err)}}
+		return measuredNode{dialResult: dialResult{err: fmt.Errorf("%s: %w", address, err)}}
 	}
-	return surveyed{dialResult{conn: n}, shortest}
+	return measuredNode{dialResult{conn: n}, shortest}
 }
 
 // pingUnused makes one round trip on a connection that no link reads yet.

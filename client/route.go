@@ -151,7 +151,7 @@ func (c *Client) follow(ctx context.Context, one *Cluster, path string, err erro
 	case refusal.Reason == ReasonMoved:
 		outdated := func() bool { return r.leadsTo(one, path) }
 		if outdated() {
-			r.refresh(ctx, one, outdated)
+			r.reloadTable(ctx, one, outdated)
 		}
 		if outdated() {
 			r.suspect(one)

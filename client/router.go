@@ -167,14 +167,14 @@ func (r *router) learn(table *routes.Table, prefer bool) {
 	}
 }
 
-// refresh replaces the table by that of a cluster, if that is still needed when it is the caller's turn. So all requests that one
+// reloadTable replaces the table by that of a cluster, if that is still needed when it is the caller's turn. So all requests that one
 // move redirects share one read.
-func (r *router) refresh(ctx context.Context, from *Cluster, needed func() bool) {
+func (r *router) reloadTable(ctx context.Context, from *Cluster, needed func() bool) {
 	ctx, cancel := from.withTimeout(ctx, from.cfg.DialTimeout)
 	defer cancel()
 	select {
-	case from.refreshing <- struct{}{}:
-		defer func() { <-from.refreshing }()
+	case from.reloading <- struct{}{}:
+		defer func() { <-from.reloading }()
 	case <-ctx.Done():
 		return
 	}

@@ -119,7 +119,7 @@ func (l *link) sweep(last sweepMode) sweepMode {
 		l.queryLeader(n)
 	}
 	if l.nearest {
-		l.surveyIfDue(n, now)
+		l.measureIfDue(n, now)
 	}
 	return next
 }

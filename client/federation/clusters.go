@@ -60,7 +60,7 @@ func (o *Operator) examine(ctx context.Context, c *cluster) error {
 		return err
 	}
 	c.name = c.table.Cluster
-	s := o.survey(ctx)
+	s := o.collectStatus(ctx)
 	for _, m := range s.Clusters {
 		if m.Err != nil {
 			continue
@@ -117,7 +117,7 @@ func (o *Operator) advance(entry routes.Cluster) {
 //
 // The cluster gets no more ranges from the start, also if Remove fails. Until it is stopped, it tells clients where their paths are.
 func (o *Operator) Remove(ctx context.Context, name, heir string, opts MoveOptions) error {
-	s, err := o.Survey(ctx)
+	s, err := o.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -171,7 +171,7 @@ func (o *Operator) enter(ctx context.Context, name string, state routes.State) e
 }
 
 // active returns the names of the clusters that may get ranges.
-func (s *Survey) active() (names []string) {
+func (s *Status) active() (names []string) {
 	for _, m := range s.Clusters {
 		if m.State() == routes.Active {
 			names = append(names, m.Name)

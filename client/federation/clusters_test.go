@@ -15,7 +15,7 @@ import (
 )
 
 func (b *bed) routes() routes.Routes {
-	s, err := b.Operator.Survey(b.t.Context())
+	s, err := b.Operator.Status(b.t.Context())
 	require.NoError(b.t, err)
 	return s.Routes
 }

@@ -105,7 +105,7 @@ func (o *Operator) moveAll(ctx context.Context, moves []routes.Route, opts MoveO
 	if _, busy := errors.AsType[*BusyError](err); err != nil && !busy {
 		return err
 	}
-	s := o.survey(ctx)
+	s := o.collectStatus(ctx)
 	unsettled := s.failures()
 	for _, prefix := range routes.Routes(moves).Prefixes() {
 		failed := o.settle(ctx, s, prefix)
@@ -132,7 +132,7 @@ func steps(all routes.Routes, r routes.Range, to string) (list []Step) {
 }
 
 func (o *Operator) rehearse(ctx context.Context, moves []routes.Route, opts MoveOptions) error {
-	s := o.survey(ctx)
+	s := o.collectStatus(ctx)
 	for _, m := range moves {
 		for _, step := range steps(s.Routes, m.Range, m.Cluster) {
 			if _, err := o.read(ctx, step.From, step.To); err != nil {

@@ -67,7 +67,7 @@ func TestMoveCanBeKilledAtEachStepAndRunAgain(t *testing.T) {
 			inBed(t, func(t *testing.T, b *bed) {
 				b.set("a", "/orders/1", "kept")
 				b.moveAndDie("b", phase)
-				s, err := b.Operator.Survey(t.Context())
+				s, err := b.Operator.Status(t.Context())
 				require.NoError(t, err)
 				require.Equal(t, phase == federation.PhaseGiven, len(s.Unserved()) == 1)
 				require.Len(t, b.owners("/orders/1"), 1-len(s.Unserved()))

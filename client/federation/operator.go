@@ -15,8 +15,8 @@ import (
 	"lockstep/engine/routes"
 )
 
-// surveyTimeout is how long a cluster has to answer if the work can go on without it. It covers an election.
-const surveyTimeout = 3 * time.Second
+// statusTimeout is how long a cluster has to answer if the work can go on without it. It covers an election.
+const statusTimeout = 3 * time.Second
 
 // Operator changes the routes of a federation. It is not safe for concurrent use.
 type Operator struct {
@@ -147,8 +147,8 @@ func (o *Operator) begin(ctx context.Context) error {
 	return err
 }
 
-// Survey is the state of a federation.
-type Survey struct {
+// Status is the state of a federation.
+type Status struct {
 	Federation string
 	// Routes is the merge of the confirmed tables.
 	Routes routes.Routes
@@ -167,15 +167,15 @@ type Member struct {
 	Client *client.Cluster
 }
 
-// Survey asks all clusters for their tables, and changes nothing. It fails only if the home cluster does.
-func (o *Operator) Survey(ctx context.Context) (*Survey, error) {
+// Status asks all clusters for their tables, and changes nothing. It fails only if the home cluster does.
+func (o *Operator) Status(ctx context.Context) (*Status, error) {
 	if err := o.begin(ctx); err != nil {
 		return nil, err
 	}
-	return o.survey(ctx), nil
+	return o.collectStatus(ctx), nil
 }
 
-func (o *Operator) survey(ctx context.Context) *Survey {
+func (o *Operator) collectStatus(ctx context.Context) *Status {
 	for {
 		asked := o.known
 		s := o.askAll(ctx)
@@ -185,11 +185,11 @@ func (o *Operator) survey(ctx context.Context) *Survey {
 	}
 }
 
-func (o *Operator) askAll(ctx context.Context) *Survey {
-	ctx, cancel := clockwork.WithTimeout(ctx, o.clock, surveyTimeout)
+func (o *Operator) askAll(ctx context.Context) *Status {
+	ctx, cancel := clockwork.WithTimeout(ctx, o.clock, statusTimeout)
 	defer cancel()
 	names := o.known.Names()
-	s := &Survey{Federation: o.federation, Clusters: make([]Member, len(names))}
+	s := &Status{Federation: o.federation, Clusters: make([]Member, len(names))}
 	var asking sync.WaitGroup
 	for i, name := range names {
 		m := &s.Clusters[i]
@@ -220,7 +220,7 @@ func (o *Operator) askAll(ctx context.Context) *Survey {
 
 // Unserved returns the routes whose cluster has answered, and does not serve them. Except for a moment during each move,
 // these need a Sync.
-func (s *Survey) Unserved() (unserved []routes.Route) {
+func (s *Status) Unserved() (unserved []routes.Route) {
 	for _, m := range s.Clusters {
 		for _, r := range s.Routes.OwnedBy(m.Name) {
 			if m.Err == nil && !servesAll(m.Table, r.Range) {

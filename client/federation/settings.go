@@ -67,7 +67,7 @@ type Difference struct {
 }
 
 // Differences compares the confirmed clusters that have answered with the first of them. The error names those that it had to leave out.
-func (s *Survey) Differences(ctx context.Context) (all []Difference, failed error) {
+func (s *Status) Differences(ctx context.Context) (all []Difference, failed error) {
 	var first string
 	var wanted settings
 	for _, m := range s.Clusters {
@@ -90,7 +90,7 @@ func (s *Survey) Differences(ctx context.Context) (all []Difference, failed erro
 }
 
 // copyToAll gives the settings of the cluster opts.From to all others that have answered.
-func (o *Operator) copyToAll(ctx context.Context, s *Survey, opts SyncOptions) error {
+func (o *Operator) copyToAll(ctx context.Context, s *Status, opts SyncOptions) error {
 	sources, err := o.read(ctx, opts.From)
 	if err != nil {
 		return err

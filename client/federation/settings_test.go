@@ -30,7 +30,7 @@ func (b *bed) configure(cluster, namespace string) string {
 }
 
 func (b *bed) differences() []federation.Difference {
-	s, err := b.Operator.Survey(b.t.Context())
+	s, err := b.Operator.Status(b.t.Context())
 	require.NoError(b.t, err)
 	all, err := s.Differences(b.t.Context())
 	require.NoError(b.t, err)

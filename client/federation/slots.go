@@ -14,7 +14,7 @@ func (o *Operator) Spread(ctx context.Context, namespace string) error {
 	if err := (routes.Range{Prefix: namespace, Slots: routes.Slots}).Validate(); err != nil {
 		return refuse("%v", err)
 	}
-	s, err := o.Survey(ctx)
+	s, err := o.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func (o *Operator) Spread(ctx context.Context, namespace string) error {
 // Balance moves as few slots as it takes to give all active clusters an equal share of a spread namespace. If namespace is empty, it
 // does so for all of them. All clusters must answer. It returns the same errors as Move.
 func (o *Operator) Balance(ctx context.Context, namespace string, opts MoveOptions) error {
-	s, err := o.Survey(ctx)
+	s, err := o.Status(ctx)
 	if err != nil {
 		return err
 	}

@@ -88,7 +88,7 @@ type SyncOptions struct {
 //
 // If a cluster does not answer, Sync confirms none, does the rest without it, and returns its error.
 func (o *Operator) Sync(ctx context.Context, opts SyncOptions) error {
-	s, err := o.Survey(ctx)
+	s, err := o.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (o *Operator) Sync(ctx context.Context, opts SyncOptions) error {
 	}
 	if failed == nil {
 		failed = o.confirm(ctx, opts)
-		s = o.survey(ctx)
+		s = o.collectStatus(ctx)
 	}
 	if failed == nil {
 		failed = s.failures()
@@ -110,7 +110,7 @@ func (o *Operator) Sync(ctx context.Context, opts SyncOptions) error {
 }
 
 // failures returns the errors of the clusters that have not answered.
-func (s *Survey) failures() error {
+func (s *Status) failures() error {
 	var errs []error
 	for _, m := range s.Clusters {
 		if errors.Is(m.Err, client.ErrUnavailable) {
@@ -184,7 +184,7 @@ func (o *Operator) confirm(ctx context.Context, opts SyncOptions) error {
 
 // settle gives the same routes to the confirmed clusters that have answered, and cleans them. Unless prefix is empty, it cleans
 // only the ranges with that prefix.
-func (o *Operator) settle(ctx context.Context, s *Survey, prefix string) error {
+func (o *Operator) settle(ctx context.Context, s *Status, prefix string) error {
 	var names []string
 	for _, m := range s.Clusters {
 		if m.Err == nil && m.Table.Confirmed {

@@ -43,7 +43,7 @@ type RoutesCluster struct {
 const noAnswer = "no answer"
 
 // NewRoutes describes a federation, with the routes at and below a prefix. explain describes an error in one line.
-func NewRoutes(s *federation.Survey, prefix string, explain func(error) string) Routes {
+func NewRoutes(s *federation.Status, prefix string, explain func(error) string) Routes {
 	v := Routes{Federation: s.Federation, Routes: []Route{}, Findings: []admin.Finding{}}
 	silent := map[string]bool{}
 	for _, m := range s.Clusters {

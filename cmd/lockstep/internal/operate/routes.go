@@ -53,7 +53,7 @@ Exit codes: 0 success; 69 a cluster does not answer or is not confirmed, or a ra
 		case table != nil:
 			return r.show(ctx, cli.Prefix(args))
 		case r.format != render.Table:
-			return render.WriteRoutes(out.Stdout, r.format, render.NewRoutes(new(federation.Survey), "/", cli.Message))
+			return render.WriteRoutes(out.Stdout, r.format, render.NewRoutes(new(federation.Status), "/", cli.Message))
 		}
 		out.Notef("cluster %s serves all paths alone; docs/scaling.md says when and how to divide them", r.client.Home().Name())
 		return nil
@@ -100,9 +100,9 @@ func (r *routesRun) show(ctx context.Context, prefix string) error {
 }
 
 func describeRoutes(ctx context.Context, o *federation.Operator, prefix string) (render.Routes, error) {
-	s, err := o.Survey(ctx)
+	s, err := o.Status(ctx)
 	if err == nil && len(s.Unserved()) > 0 && cli.Sleep(ctx, cli.PollInterval) { // each move has such a moment
-		s, err = o.Survey(ctx)
+		s, err = o.Status(ctx)
 	}
 	if err != nil {
 		return render.Routes{}, err

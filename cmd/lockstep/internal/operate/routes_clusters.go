@@ -138,7 +138,7 @@ all with --clusters. If you leave one out, two clusters may grant the same locks
 
 // checkSync refuses what an operator may not expect of a command that alerts and errors recommend.
 func (r *routesRun) checkSync(ctx context.Context, from string, yes bool) error {
-	s, err := r.operator.Survey(ctx)
+	s, err := r.operator.Status(ctx)
 	if err != nil {
 		return err
 	}

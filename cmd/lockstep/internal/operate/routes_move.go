@@ -169,7 +169,7 @@ func (r *routesRun) findHolders(ctx context.Context, step *render.MoveStep) {
 	if len(step.State.Locks) == 0 {
 		return
 	}
-	s, err := r.operator.Survey(ctx)
+	s, err := r.operator.Status(ctx)
 	if err != nil {
 		return
 	}

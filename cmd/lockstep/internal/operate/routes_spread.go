@@ -45,7 +45,7 @@ which, and changes nothing. Spread only a namespace that is too much for a clust
 	dryRun := cmd.Flags().Bool("dry-run", false, "say what would be refused afterwards, and change nothing")
 	yes := cmd.Flags().Bool("yes", false, "confirm that the namespace stays spread for ever")
 	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
-		s, err := r.operator.Survey(ctx)
+		s, err := r.operator.Status(ctx)
 		if err != nil {
 			return err
 		}

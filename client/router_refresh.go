@@ -15,22 +15,22 @@ import (
 const (
 	// suspectAfter is how long a cluster must be silent before others are asked.
 	suspectAfter = 200 * time.Millisecond
-	// A survey asks at most maxSurveyed clusters, and the pauses grow, so that one cluster's outage does not flood the others.
-	maxSurveyed    = 3
-	minSurveyPause = 500 * time.Millisecond
-	maxSurveyPause = 8 * time.Second
+	// A refresh asks at most maxRouteSources clusters, and the pauses grow, so that one cluster's outage does not flood the others.
+	maxRouteSources = 3
+	minRefreshPause = 500 * time.Millisecond
+	maxRefreshPause = 8 * time.Second
 )
 
 // clusterHealth is what the router knows about the outage of one cluster. It is guarded by router.mu.
 type clusterHealth struct {
 	// silentSince is zero while the cluster answers.
 	silentSince time.Time
-	// wanted is set if a request has needed the cluster since the last survey began.
+	// wanted is set if a request has needed the cluster since the last refresh began.
 	wanted bool
-	// The next survey begins at surveyAt at the earliest, and not while one runs. surveys counts those of this outage.
-	surveying bool
-	surveyAt  time.Time
-	surveys   int
+	// The next refresh begins at refreshAt at the earliest, and not while one runs. refreshes counts those of this outage.
+	refreshing bool
+	refreshAt  time.Time
+	refreshes  int
 	// epoch is the routes.Cluster.Epoch up to which the client is known to accept the cluster's nodes.
 	epoch uint64
 }
@@ -67,10 +67,10 @@ func (r *router) sweep(one *Cluster, silent bool) {
 	one.health.wanted = one.health.wanted || needed
 	switch h := &one.health; {
 	case !silent:
-		h.silentSince, h.surveys = time.Time{}, 0
+		h.silentSince, h.refreshes = time.Time{}, 0
 		h.wanted = false
 		if r.lacksTable() { // it must be at hand when the home cluster fails
-			r.beginSurveyLocked(one, func() { r.refresh(one.ctx, one, r.lacksTable) })
+			r.beginRefreshLocked(one, func() { r.reloadTable(one.ctx, one, r.lacksTable) })
 		}
 	case h.silentSince.IsZero():
 		h.silentSince = one.mono().Now()
@@ -83,7 +83,7 @@ func (r *router) sweep(one *Cluster, silent bool) {
 func (r *router) suspect(one *Cluster) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.beginSurveyLocked(one, func() { r.survey(one) })
+	r.beginRefreshLocked(one, func() { r.refreshRoutes(one) })
 }
 
 // suspectLocked interrupts the requests that need not wait for a silent cluster, and asks for news on behalf of the rest.
@@ -102,7 +102,7 @@ func (r *router) suspectLocked(one *Cluster) {
 		delete(r.others, name)
 		r.goLocked(one.close)
 	case one.health.wanted || r.table.Load() == nil:
-		r.beginSurveyLocked(one, func() { r.survey(one) })
+		r.beginRefreshLocked(one, func() { r.refreshRoutes(one) })
 	}
 }
 
@@ -112,27 +112,27 @@ func (r *router) isRemoved(one *Cluster) bool {
 	return entry.State() == routes.Removed && !r.leadsTo(one, routes.Root)
 }
 
-// beginSurveyLocked runs survey in the background, unless it is too early for another one.
-func (r *router) beginSurveyLocked(one *Cluster, survey func()) {
+// beginRefreshLocked runs refresh in the background, unless it is too early for another one.
+func (r *router) beginRefreshLocked(one *Cluster, refresh func()) {
 	h := &one.health
-	if h.surveying || one.mono().Now().Before(h.surveyAt) {
+	if h.refreshing || one.mono().Now().Before(h.refreshAt) {
 		return
 	}
-	h.surveying, h.wanted = true, false
+	h.refreshing, h.wanted = true, false
 	r.goLocked(func() {
-		survey()
+		refresh()
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		h.surveyAt = one.mono().Now().Add(minSurveyPause + pause(h.surveys, minSurveyPause, maxSurveyPause, one.rng.draw))
-		h.surveying = false
-		h.surveys++
+		h.refreshAt = one.mono().Now().Add(minRefreshPause + pause(h.refreshes, minRefreshPause, maxRefreshPause, one.rng.draw))
+		h.refreshing = false
+		h.refreshes++
 	})
 }
 
-// survey asks other clusters for their tables, and adopts one that has later routes for paths of the suspect.
-func (r *router) survey(suspect *Cluster) {
+// refreshRoutes asks other clusters for their tables, and adopts one that has later routes for paths of the suspect.
+func (r *router) refreshRoutes(suspect *Cluster) {
 	var asking sync.WaitGroup
-	for _, name := range r.chooseSurveyed(suspect.Name()) {
+	for _, name := range r.chooseRouteSources(suspect.Name()) {
 		asking.Go(func() {
 			if table := r.tableOf(name); table != nil {
 				r.learn(table, supersedes(table.Routes, r.routes(), suspect.Name()))
@@ -143,7 +143,7 @@ func (r *router) survey(suspect *Cluster) {
 	r.followEpoch(suspect)
 }
 
-func (r *router) chooseSurveyed(suspect string) []string {
+func (r *router) chooseRouteSources(suspect string) []string {
 	names := r.clusters().Names()
 	for _, configured := range r.home.configured() {
 		if !slices.Contains(names, configured.Name) {
@@ -152,7 +152,7 @@ func (r *router) chooseSurveyed(suspect string) []string {
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return name == suspect })
 	r.home.rng.shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
-	return names[:min(len(names), maxSurveyed)]
+	return names[:min(len(names), maxRouteSources)]
 }
 
 // supersedes reports whether next has a later route for any path that old gives to a cluster.
