@@ -267,7 +267,7 @@ func TestRouting_ExplicitSessionStaysWithItsCluster(t *testing.T) {
 		f.Move(t, "/orders", "c")
 		err = s.Do(ctx, "/orders/1", nothing)
 		require.ErrorIs(t, err, client.ReasonMoved)
-		require.ErrorContains(t, err, "cluster c owns it, and this session belongs to b: open a session on the client that Client.For returns")
+		require.ErrorContains(t, err, "cluster c owns it, and this session belongs to b: open a session on the cluster that Client.For returns")
 		owner, err = c.For(ctx, "/orders/1")
 		require.NoError(t, err)
 		g := acquire(t, session(t, owner), "/orders/1")

@@ -18,7 +18,7 @@ const root = "../.."
 func TestGeneratedFilesAreFresh(t *testing.T) {
 	files, err := generate(root)
 	require.NoError(t, err)
-	require.Len(t, files, 7)
+	require.Len(t, files, 8)
 	for path, want := range files {
 		got, err := os.ReadFile(filepath.Join(root, path))
 		require.NoError(t, err)
