@@ -15,7 +15,7 @@
 (* end.                                                                    *)
 (*                                                                         *)
 (* WHAT IT LEAVES OUT.  The meaning of requests: effects are only counted. *)
-(* Incarnations (SessionExpiry), and the detection of reused numbers.      *)
+(* The detection of reused numbers.                                        *)
 (*                                                                         *)
 (* STANDS FOR.  engine: request.go, session.go, cancel.go; client:         *)
 (* window.go, request.go, link.go.                                         *)

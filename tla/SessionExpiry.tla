@@ -15,8 +15,7 @@
 (* acknowledges a heartbeat after a quorum check that began after the      *)
 (* heartbeat arrived.  Requests and answers of quorum checks are delayed   *)
 (* without bound, as are heartbeats and their acknowledgements.  Silence   *)
-(* is recorded in the log in steps.  A new process may take over the       *)
-(* session while the old one still considers it valid.                     *)
+(* is recorded in the log in steps.                                        *)
 (*                                                                         *)
 (* TIME.  `now' is true time in ticks.  Each clock advances rate[p] units  *)
 (* a tick, and a perfect clock advances Unit.  Rates are within 1 +-       *)
@@ -26,10 +25,10 @@
 (* every limit.                                                            *)
 (*                                                                         *)
 (* WHAT IT LEAVES OUT.  The holders of locks (LockEngine), revocation      *)
-(* (Revocation), maximum hold times, changes of the TTL, and suspension of *)
-(* the client, which only shortens validity.  The logs of single nodes:    *)
-(* there is one committed log, as Raft guarantees, and its relevant        *)
-(* content is `session'.                                                   *)
+(* (Revocation), log time (SessionView, Lease), maximum hold times, and    *)
+(* suspension of the client, which only shortens validity.  The logs of    *)
+(* single nodes: there is one committed log, as Raft guarantees, and its   *)
+(* relevant content is `session'.                                          *)
 (*                                                                         *)
 (* STANDS FOR.  nodes/group/leadership, nodes/group/expiry,                *)
 (* nodes/group/quorum, client/validity, and of the engine: leadership.go,  *)
@@ -49,7 +48,6 @@ CONSTANTS
     Step,       \* the length of the steps in which silence is recorded, in ticks
     MaxBeats,   \* the maximum number of heartbeats
     MaxQueue,   \* the maximum number of uncommitted decisions of a node
-    TakeOvers,  \* whether a new process takes over the session
     Mutant      \* "none", or the name of a change that must be found to be unsafe
 
 VARIABLES
@@ -59,8 +57,7 @@ VARIABLES
     led,      \* by term: the elected node and the time of its election
     queue,    \* by node: its uncommitted decisions
     leadership,   \* by node: its leadership, with term 0 if there is none
-    session,  \* replicated: alive, silence, incarnation, freed, and the state of the takeover wait
-    logTime,  \* replicated: the largest timestamp
+    session,  \* replicated: whether the session is alive, and its recorded silence
     beats,    \* heartbeats in transit, identified by the time of sending
     sent,     \* the number of heartbeats sent
     rounds,   \* by node: the number of quorum checks begun in its term
@@ -69,7 +66,7 @@ VARIABLES
     acks      \* acknowledgements: the time of sending, the term, and the time from which the client
               \* counts
 
-vars == << now, rate, term, led, queue, leadership, session, logTime, beats, sent,
+vars == << now, rate, term, led, queue, leadership, session, beats, sent,
            rounds, answered, waiting, acks >>
 
 Client == 0
@@ -80,7 +77,7 @@ TtlUnits == Ttl * Unit
 Fastest == CHOOSE r \in LeaderRates : \A s \in LeaderRates : r >= s
 
 Local(n) == now * rate[n]
-NoLeadership == [term |-> 0, origin |-> 0, began |-> 0, deadline |-> 0, counted |-> 0,
+NoLeadership == [term |-> 0, deadline |-> 0, counted |-> 0,
              silent |-> FALSE, silences |-> 0, expiring |-> FALSE]
 
 \* The node may act as leader, because its own term has not moved.
@@ -105,9 +102,7 @@ Init ==
     /\ leadership = [n \in Leaders |-> IF n = 1
                     THEN [NoLeadership EXCEPT !.term = 1, !.deadline = TtlUnits]
                     ELSE NoLeadership]
-    /\ session = [alive |-> TRUE, silence |-> 0, incarnation |-> 1, freed |-> FALSE,
-                  from |-> 0, fresh |-> FALSE]
-    /\ logTime = 0
+    /\ session = [alive |-> TRUE, silence |-> 0]
     /\ beats = {}
     /\ sent = 0
     /\ rounds = [n \in Leaders |-> 0]
@@ -121,7 +116,7 @@ Init ==
 TimePasses ==
     /\ now < MaxTime
     /\ now' = now + 1
-    /\ UNCHANGED << rate, term, led, queue, leadership, session, logTime, beats, sent,
+    /\ UNCHANGED << rate, term, led, queue, leadership, session, beats, sent,
                     rounds, answered, waiting, acks >>
 
 SendHeartbeat ==
@@ -130,7 +125,7 @@ SendHeartbeat ==
     /\ now \notin beats
     /\ sent' = sent + 1
     /\ beats' = beats \cup {now}
-    /\ UNCHANGED << now, rate, term, led, queue, leadership, session, logTime,
+    /\ UNCHANGED << now, rate, term, led, queue, leadership, session,
                     rounds, answered, waiting, acks >>
 
 ----------------------------------------------------------------------------
@@ -150,7 +145,7 @@ Elect(n, Q) ==
     /\ rounds' = [rounds EXCEPT ![n] = 0]
     /\ waiting' = [waiting EXCEPT ![n] = {}]
     /\ answered' = [answered EXCEPT ![n] = [v \in Voters |-> 0]]
-    /\ UNCHANGED << now, rate, session, logTime, beats, sent, acks >>
+    /\ UNCHANGED << now, rate, session, beats, sent, acks >>
 
 ----------------------------------------------------------------------------
 (* Heartbeats and rounds *)
@@ -159,13 +154,12 @@ Elect(n, Q) ==
 \* begins. The model begins it at once, which is the worst case: a later one proves more.
 ReceiveHeartbeat(n, s) ==
     /\ session.alive
-    /\ session.incarnation = 1
     /\ ~leadership[n].expiring
     /\ beats' = beats \ {s}
     /\ rounds' = [rounds EXCEPT ![n] = @ + 1]
     /\ waiting' = [waiting EXCEPT ![n] = @ \cup
           {[sent |-> s, receipt |-> now, round |-> rounds[n] + 1]}]
-    /\ UNCHANGED << now, rate, term, led, queue, leadership, session, logTime, sent,
+    /\ UNCHANGED << now, rate, term, led, queue, leadership, session, sent,
                     answered, acks >>
 
 \* A majority that includes n has answered quorum check k of n, or a later one.
@@ -182,7 +176,7 @@ AnswerRound(v, n) ==
     /\ term[v] <= term[n]
     /\ term' = [term EXCEPT ![v] = term[n]]
     /\ answered' = [answered EXCEPT ![n][v] = rounds[n]]
-    /\ UNCHANGED << now, rate, led, queue, leadership, session, logTime, beats, sent, rounds,
+    /\ UNCHANGED << now, rate, led, queue, leadership, session, beats, sent, rounds,
                     waiting, acks >>
 
 \* A majority has answered a quorum check that began after the heartbeat arrived. The
@@ -204,7 +198,7 @@ AcknowledgeFine(n, w) ==
     /\ waiting' = [waiting EXCEPT ![n] = @ \ {w}]
     /\ leadership' = [leadership EXCEPT ![n] = Heard(@, w.receipt * rate[n])]
     /\ acks' = acks \cup {Acknowledged(n, w.sent)}
-    /\ UNCHANGED << now, rate, term, led, queue, session, logTime, beats, sent, rounds,
+    /\ UNCHANGED << now, rate, term, led, queue, session, beats, sent, rounds,
                     answered >>
 
 AcknowledgeSilent(n, w) ==
@@ -216,7 +210,7 @@ AcknowledgeSilent(n, w) ==
     /\ queue' = [queue EXCEPT ![n] = Append(@,
           [kind |-> "alive", term |-> term[n], silences |-> leadership[n].silences,
            sent |-> w.sent, receipt |-> w.receipt * rate[n]])]
-    /\ UNCHANGED << now, rate, term, led, leadership, session, logTime, beats, sent, rounds,
+    /\ UNCHANGED << now, rate, term, led, leadership, session, beats, sent, rounds,
                     answered, acks >>
 
 ----------------------------------------------------------------------------
@@ -231,7 +225,7 @@ DecideSilent(n) ==
           [kind |-> "silent", term |-> term[n], observed |-> Local(n) - leadership[n].counted])]
     /\ leadership' = [leadership EXCEPT ![n].counted = Local(n), ![n].silent = TRUE,
                                 ![n].silences = @ + 1]
-    /\ UNCHANGED << now, rate, term, led, session, logTime, beats, sent, rounds, answered,
+    /\ UNCHANGED << now, rate, term, led, session, beats, sent, rounds, answered,
                     waiting, acks >>
 
 DecideExpire(n) ==
@@ -240,48 +234,12 @@ DecideExpire(n) ==
     /\ Len(queue[n]) < MaxQueue
     /\ leadership' = [leadership EXCEPT ![n].expiring = TRUE]
     /\ queue' = [queue EXCEPT ![n] = Append(@, [kind |-> "expire", term |-> term[n]])]
-    /\ UNCHANGED << now, rate, term, led, session, logTime, beats, sent, rounds, answered,
+    /\ UNCHANGED << now, rate, term, led, session, beats, sent, rounds, answered,
                     waiting, acks >>
 
 ----------------------------------------------------------------------------
-(* A new process with the session's id and secret *)
-
-LogClock(n) == leadership[n].began + (Local(n) - leadership[n].origin)
-
-\* The entry gets its timestamp when its batch is closed, before it is committed.
-AskTakeOver(n) ==
-    /\ TakeOvers
-    /\ session.incarnation = 1
-    /\ session.alive
-    /\ \A m \in Leaders : \A i \in 1..Len(queue[m]) : queue[m][i].kind # "takeover"
-    /\ Len(queue[n]) < MaxQueue
-    /\ queue' = [queue EXCEPT ![n] = Append(@,
-          [kind |-> "takeover", term |-> term[n], stamp |-> LogClock(n)])]
-    /\ UNCHANGED << now, rate, term, led, leadership, session, logTime, beats, sent, rounds,
-                    answered, waiting, acks >>
-
-AskRelease(n) ==
-    /\ TakeOvers
-    /\ session.incarnation = 2
-    /\ session.alive /\ ~session.freed
-    /\ \A i \in 1..Len(queue[n]) : queue[n][i].kind # "release"
-    /\ Len(queue[n]) < MaxQueue
-    /\ queue' = [queue EXCEPT ![n] = Append(@,
-          [kind |-> "release", term |-> term[n], stamp |-> LogClock(n)])]
-    /\ UNCHANGED << now, rate, term, led, leadership, session, logTime, beats, sent, rounds,
-                    answered, waiting, acks >>
-
-\* The grants of the old process are kept for a TTL after the take-over, and for a TTL
-\* after each leadership that begins during this wait. The wait does not begin with the
-\* timestamp of the take-over, because the old process was still served until the entry was
-\* committed, possibly much later. It begins with the timestamp of the next entry, which is
-\* later than the commit.
-TakeoverWait == session.from + TtlUnits
-Begun(stamp) == IF session.fresh /\ Mutant # "fromTheStamp" THEN stamp ELSE session.from
-
-----------------------------------------------------------------------------
 (* Commit. An entry has the term in which it is committed. A decision of another term is
-   refused, and a timestamp of another term does not advance log time. *)
+   refused. *)
 
 \* n's queue is not empty, and a majority supports n: no node was elected later, since that
 \* also needs a majority.
@@ -300,25 +258,22 @@ Fresh(n) == queue[n][1].term = term[n] \/ Mutant = "noTermCheck"
 \* The decision has no effect, because it is committed in another term than its own, or the
 \* session is over.
 CommitRefused(n) ==
-    /\ \/ ~Fresh(n) /\ queue[n][1].kind \notin {"takeover", "release"}
+    /\ \/ ~Fresh(n)
        \/ ~session.alive /\ queue[n][1].kind # "take"
     /\ Committed(n)
-    /\ UNCHANGED << session, leadership, acks, logTime >>
+    /\ UNCHANGED << session, leadership, acks >>
 
-\* A new leadership gives the session its TTL less the silence recorded in the log. It
-\* restarts a pending takeover wait.
+\* A new leadership gives the session its TTL less the silence recorded in the log.
 CommitTakeLeadership(n) ==
     /\ Commits(n, "take")
     /\ Fresh(n)
     /\ leadership' = [leadership EXCEPT ![n] = [NoLeadership EXCEPT
-           !.term = term[n], !.origin = Local(n), !.began = logTime, !.counted = Local(n),
+           !.term = term[n], !.counted = Local(n),
            !.deadline = Local(n) + Monus(TtlUnits, session.silence +
                (IF Mutant = "fromTheOpening" THEN Local(n) ELSE 0)),
            !.silent = session.silence > 0]]
-    /\ session' = IF session.incarnation = 2 /\ (session.fresh \/ logTime < TakeoverWait)
-                  THEN [session EXCEPT !.from = logTime, !.fresh = FALSE] ELSE session
     /\ Committed(n)
-    /\ UNCHANGED << acks, logTime >>
+    /\ UNCHANGED << session, acks >>
 
 CommitSilent(n) ==
     /\ Commits(n, "silent")
@@ -326,7 +281,7 @@ CommitSilent(n) ==
     /\ session.alive
     /\ session' = [session EXCEPT !.silence = Min(@ + queue[n][1].observed, TtlUnits)]
     /\ Committed(n)
-    /\ UNCHANGED << leadership, acks, logTime >>
+    /\ UNCHANGED << leadership, acks >>
 
 \* The heartbeat that caused this entry is acknowledged, unless the leader has decided on
 \* more silence since. That decision follows Alive in the log.
@@ -346,34 +301,12 @@ CommitAlive(n) ==
              THEN acks \cup {Acknowledged(n, queue[n][1].sent)}
              ELSE acks
     /\ Committed(n)
-    /\ UNCHANGED logTime
 
 CommitExpire(n) ==
     /\ Commits(n, "expire")
     /\ Fresh(n)
     /\ session.alive
     /\ session' = [session EXCEPT !.alive = FALSE]
-    /\ Committed(n)
-    /\ UNCHANGED << leadership, acks, logTime >>
-
-Stamped(n) == IF queue[n][1].term = term[n] THEN Max(logTime, queue[n][1].stamp)
-                                                ELSE logTime
-
-CommitTakeOver(n) ==
-    /\ Commits(n, "takeover")
-    /\ session.alive
-    /\ logTime' = Stamped(n)
-    /\ session' = [session EXCEPT !.incarnation = 2, !.from = Stamped(n), !.fresh = TRUE]
-    /\ leadership' = IF InLeadership(n) THEN [leadership EXCEPT ![n] = Heard(@, Local(n))] ELSE leadership
-    /\ Committed(n)
-    /\ UNCHANGED acks
-
-CommitRelease(n) ==
-    /\ Commits(n, "release")
-    /\ session.alive
-    /\ logTime' = Stamped(n)
-    /\ session' = [session EXCEPT !.fresh = FALSE, !.from = Begun(Stamped(n)),
-                    !.freed = Stamped(n) >= Begun(Stamped(n)) + TtlUnits \/ Mutant = "noTakeoverWait"]
     /\ Committed(n)
     /\ UNCHANGED << leadership, acks >>
 
@@ -384,8 +317,6 @@ InLeadershipDoes(n) ==
     \/ \E w \in waiting[n] : AcknowledgeSilent(n, w)
     \/ DecideSilent(n)
     \/ DecideExpire(n)
-    \/ AskTakeOver(n)
-    \/ AskRelease(n)
 
 Commit(n) ==
     \/ CommitRefused(n)
@@ -393,8 +324,6 @@ Commit(n) ==
     \/ CommitSilent(n)
     \/ CommitAlive(n)
     \/ CommitExpire(n)
-    \/ CommitTakeOver(n)
-    \/ CommitRelease(n)
 
 Next ==
     \/ TimePasses
@@ -409,9 +338,8 @@ Spec == Init /\ [][Next]_vars
 ----------------------------------------------------------------------------
 (* What must always hold *)
 
-\* Once the session is over or its grants are freed, other clients may hold its locks.
-GivenAway == ~session.alive \/ session.freed
-ExclusionByValidity == GivenAway => ~Valid
+\* Once the session is over, other clients may hold its locks.
+ExclusionByValidity == ~session.alive => ~Valid
 
 \* A session never ends before its TTL has passed, by the fastest clock, since the sending
 \* of any acknowledged heartbeat.

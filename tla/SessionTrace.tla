@@ -21,10 +21,6 @@ TraceInit ==
     /\ since = First.since
     /\ last = First.last
     /\ silence = First.silence
-    /\ incarnation = First.incarnation
-    /\ from = First.from
-    /\ taken = 0
-    /\ left = First.left
     /\ over = First.over
 
 Match(e) ==
@@ -36,10 +32,7 @@ Match(e) ==
     \/ e.action = "CommitExpire" /\ CommitExpire(e.term)
     \/ e.action = "CommitRefused" /\ CommitRefused(e.term, e.at)
     \/ e.action = "Acknowledge" /\ Acknowledge(e.sent)
-    \/ e.action = "CommitTakeOver" /\ CommitTakeOver /\ incarnation' = e.incarnation
-    \/ e.action = "CommitLeave" /\ CommitLeave
     \/ e.action = "CommitEnd" /\ CommitEnd
-    \/ e.action = "RefuseTakeoverWait" /\ RefuseTakeoverWait
 
 TraceNext ==
     /\ at < Len(Trace)

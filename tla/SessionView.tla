@@ -14,8 +14,7 @@
 (* plays recorded runs in this module.                                     *)
 (*                                                                         *)
 (* WHAT IT MODELS.  One session: successive leaderships, silence in the    *)
-(* log, expiry, acknowledgements, take-overs with their wait, and log time *)
-(* compared with true time.                                                *)
+(* log, expiry, acknowledgements, and log time compared with true time.    *)
 (*                                                                         *)
 (* WHAT IT LEAVES OUT.  Everything that cannot be observed, and liveness:  *)
 (* a leader that never records silence makes no wrong step (the oracle     *)
@@ -31,7 +30,7 @@ CONSTANTS
     Rate,       \* how far a perfect clock advances in a unit of time
     Drift,      \* how much less or more a real clock may advance
     Grain,      \* how much further apart two readings may be because of rounding
-    MaxTime, MaxTerm, MaxIncarnation,
+    MaxTime, MaxTerm,
     Mutant
 
 VARIABLES
@@ -43,14 +42,9 @@ VARIABLES
     since,     \* when the session was opened or last given its TTL by a new leadership
     last,      \* the latest sending time of a heartbeat whose acknowledgement the client received
     silence,   \* the silence recorded in the log
-    incarnation,
-    from,      \* the earliest log time at which the takeover wait may have begun, or -1
-    taken,     \* the true time of the last take-over
-    left,      \* whether the session's process has declared that it considers nothing valid any
-               \* more
     over       \* the true time at which the session ended
 
-vars == << now, leadership, logTime, state, since, last, silence, incarnation, from, taken, left, over >>
+vars == << now, leadership, logTime, state, since, last, silence, over >>
 
 Max(a, b) == IF a >= b THEN a ELSE b
 Min(a, b) == IF a <= b THEN a ELSE b
@@ -68,16 +62,12 @@ Init ==
     /\ since = 0
     /\ last = 0
     /\ silence = 0
-    /\ incarnation = 1
-    /\ from = -1
-    /\ taken = 0
-    /\ left = FALSE
     /\ over = 0
 
 TimePasses(t) ==
     /\ t > now
     /\ now' = t
-    /\ UNCHANGED << leadership, logTime, state, since, last, silence, incarnation, from, taken, left, over >>
+    /\ UNCHANGED << leadership, logTime, state, since, last, silence, over >>
 
 \* A log clock never runs ahead of true time by more than its rate allows.
 Stamp(t) ==
@@ -90,20 +80,15 @@ Commit(t) ==
     /\ t > logTime
     /\ state = "alive"
     /\ Stamp(t)
-    /\ UNCHANGED << now, leadership, state, since, last, silence, incarnation, from, taken, left, over >>
+    /\ UNCHANGED << now, leadership, state, since, last, silence, over >>
 
-\* A leadership begins. It restarts a pending takeover wait, and has no effect on a
-\* session that is over.
-TakeoverWait == from + Ttl
-MustWait == from >= 0 /\ logTime < TakeoverWait
-
+\* A leadership begins. It has no effect on a session that is over.
 CommitTakeLeadership(term) ==
     /\ term > leadership.term
     /\ state = "alive"
     /\ leadership' = [term |-> term, began |-> now, time |-> logTime, silence |-> silence]
     /\ since' = now
-    /\ from' = IF MustWait /\ Mutant # "takeoverWaitRunsOn" THEN logTime ELSE from
-    /\ UNCHANGED << now, logTime, state, last, silence, incarnation, taken, left, over >>
+    /\ UNCHANGED << now, logTime, state, last, silence, over >>
 
 CommitSilent(term, observed) ==
     /\ term = leadership.term
@@ -111,13 +96,13 @@ CommitSilent(term, observed) ==
     /\ Min(silence + observed, Ttl) * Rate <= Elapsed(last) \/ Mutant = "silenceInvented"
     /\ observed * Rate <= Elapsed(since) \/ Mutant = "silenceInvented"
     /\ silence' = Min(silence + observed, Ttl)
-    /\ UNCHANGED << now, leadership, logTime, state, since, last, incarnation, from, taken, left, over >>
+    /\ UNCHANGED << now, leadership, logTime, state, since, last, over >>
 
 CommitAlive(term) ==
     /\ term = leadership.term
     /\ state = "alive"
     /\ silence' = 0
-    /\ UNCHANGED << now, leadership, logTime, state, since, last, incarnation, from, taken, left, over >>
+    /\ UNCHANGED << now, leadership, logTime, state, since, last, over >>
 
 \* The whole TTL has passed since the last acknowledged heartbeat was sent. In this
 \* leadership, the TTL less the silence recorded before it has passed.
@@ -128,7 +113,7 @@ CommitExpire(term) ==
     /\ Monus(Ttl, leadership.silence) * Rate <= Elapsed(since) \/ Mutant \in {"early", "noTermCheck"}
     /\ state' = "expired"
     /\ over' = now
-    /\ UNCHANGED << now, leadership, logTime, since, last, silence, incarnation, from, taken, left >>
+    /\ UNCHANGED << now, leadership, logTime, since, last, silence >>
 
 \* A decision is refused if it is committed in another term than its own, or if the session
 \* is over. The term of the commit may have no leadership yet.
@@ -143,37 +128,14 @@ Acknowledge(s) ==
     /\ last' = Max(last, s)
     /\ silence * Rate <= Elapsed(Max(last, s)) \/ state # "alive" \/ Mutant = "ackSilent"
     /\ state # "expired" \/ Ttl * Rate <= Between(s, over) \/ Mutant = "ackTheExpiring"
-    /\ UNCHANGED << now, leadership, logTime, state, since, silence, incarnation, from, taken, left, over >>
+    /\ UNCHANGED << now, leadership, logTime, state, since, silence, over >>
 
-CommitTakeOver ==
-    /\ state = "alive"
-    /\ incarnation' = incarnation + 1
-    /\ from' = IF left THEN from ELSE logTime
-    /\ taken' = IF left THEN taken ELSE now
-    /\ left' = FALSE
-    /\ UNCHANGED << now, leadership, logTime, state, since, last, silence, over >>
-
-CommitLeave ==
-    /\ state = "alive"
-    /\ left' = TRUE
-    /\ UNCHANGED << now, leadership, logTime, state, since, last, silence, incarnation, from, taken, over >>
-
-\* The client ends the session, which removes grants that an old process may consider
-\* valid.
+\* The client ends the session.
 CommitEnd ==
-    /\ state = "alive" /\ ~left
-    /\ ~MustWait \/ Mutant = "noTakeoverWait"
-    /\ from < 0 \/ Ttl * Rate <= Elapsed(taken) \/ Mutant \in {"noTakeoverWait", "fromTheStamp"}
+    /\ state = "alive"
     /\ state' = "ended"
     /\ over' = now
-    /\ UNCHANGED << now, leadership, logTime, since, last, silence, incarnation, from, taken, left >>
-
-\* The actual start of the takeover wait cannot be observed, only the earliest possible
-\* one.
-RefuseTakeoverWait ==
-    /\ state = "alive"
-    /\ from >= 0
-    /\ UNCHANGED vars
+    /\ UNCHANGED << now, leadership, logTime, since, last, silence >>
 
 Next ==
     \/ \E t \in now + 1..Min(now + 1, MaxTime) : TimePasses(t)
@@ -184,10 +146,7 @@ Next ==
     \/ \E term \in 1..MaxTerm : CommitExpire(term)
     \/ \E term \in 1..MaxTerm : \E committed \in 1..MaxTerm : CommitRefused(term, committed)
     \/ \E s \in last + 1..now : Acknowledge(s)
-    \/ incarnation < MaxIncarnation /\ CommitTakeOver
-    \/ ~left /\ CommitLeave
     \/ CommitEnd
-    \/ RefuseTakeoverWait
 
 Spec == Init /\ [][Next]_vars
 
@@ -204,14 +163,6 @@ ExclusionByValidity == (state = "expired" /\ now = over) => ~Valid
 NothingExpiresEarly == state = "expired" => Ttl * Rate <= Between(last, over)
 
 SilenceIsTrue == state = "alive" => silence * Rate <= Elapsed(last)
-
-\* The grants of an old process are kept for a TTL after the take-over, and for a TTL in
-\* log time after each leadership that began during the wait.
-TakeoverWaitIsKept ==
-    (state = "ended" /\ from >= 0) =>
-        /\ Ttl * Rate <= Between(taken, over)
-        /\ logTime >= TakeoverWait
-        /\ (from < leadership.time /\ leadership.time < TakeoverWait) => logTime >= leadership.time + Ttl
 
 \* Log time never advances faster than a fast clock.
 LogTimeIsTrue == (logTime - leadership.time) * Rate <= Elapsed(leadership.began)

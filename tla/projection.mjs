@@ -20,12 +20,9 @@ export const lines = {
 export const elsewhere = {
   'leadership-began': 'SessionView has it',
   'session-opened': 'SessionView has it',
-  'session-taken-over': 'SessionView has it',
-  'session-left': 'SessionView has it',
   'session-jeopardy': 'SessionView has it',
   'session-alive': 'SessionView has it',
   'value-cleared': 'the value went with a grant, or its lock is left out',
-  'ttl-changed': 'LockEngine does not know the TTL',
   'acl-set': 'the permissions oracle checks who may do what',
   'routes-set': 'the path-ownership oracle checks which cluster serves a path',
 };
@@ -59,12 +56,12 @@ const rights = 'the permissions oracle checks who may do what';
 const leases = 'Lease has it';
 const routes = 'Move has it';
 export const refusals = {
-  'session-unknown': sessions, 'session-expired': sessions, 'session-superseded': sessions, 'not-yours': sessions, 'ttl-changed': sessions,
+  'session-unknown': sessions, 'session-expired': sessions, 'not-yours': sessions,
   'sequence-acknowledged': retries, 'sequence-window': retries, 'sequence-reused': retries, cancelled: retries,
   deadlock: deadlocks, died: deadlocks, order: deadlocks,
   'not-holder': senseless, conversion: senseless, 'already-waiting': senseless, invalid: senseless, version: senseless,
   'not-exclusive': senseless, 'no-grant': senseless, 'stale-term': 'SessionView has it',
-  'takeover-wait': 'SessionView has it', revoked: 'Revocation has it', 'resource-exhausted': 'limits are not modelled',
+  revoked: 'Revocation has it', 'resource-exhausted': 'limits are not modelled',
   permits: rules, 'namespace-in-use': rules, 'namespace-rules': rules,
   forbidden: rights, lockout: rights, quota: rights,
   'lease-unknown': leases, 'lease-ended': leases, 'timed-out': leases, 'secret-reused': leases,
@@ -73,7 +70,7 @@ export const refusals = {
 
 // Fields of requests that do not matter to LockEngine.
 const aside = new Set([
-  'kind', 'session', 'incarnation', 'sequence', 'acked', 'seen', 'age', 'priority',
+  'kind', 'session', 'sequence', 'acked', 'seen', 'age', 'priority',
   'secret_hash', 'principal', 'label', 'checked', 'version',
   'data', // the change value-set follows
 ]);
@@ -87,7 +84,6 @@ export const beyond = {
   and: 'several locks at once are MultiLock\'s',
   'rules-set': 'a behaviour of LockEngine has one policy, and no scheme against deadlocks',
   'value-set': 'a lock with a lasting value never forgets its last tokens, and LockEngine knows no values',
-  'ttl-changed': 'a behaviour of SessionView has one TTL',
   'moves-per-entry': 'a step of LockEngine serves all waiters, and entries with a small portion leave some to the next',
 };
 

@@ -22,12 +22,9 @@ function visible(action, was, is, unit) {
   const node = items(was('queue').domain).find((n) => apply(was('queue'), n) !== apply(is('queue'), n));
   const entry = apply(apply(was('queue'), node), 1);
   const term = apply(entry, 'term');
-  const clock = is('logTime') > was('logTime') ? [{ action: 'Commit', time: is('logTime') }] : [];
   switch (action) {
     case 'CommitRefused': return decisions.has(apply(entry, 'kind')) ? [{ action, term, at: apply(was('term'), node) }] : [];
     case 'CommitSilent': return [{ action, term, observed: apply(entry, 'observed') }];
-    case 'CommitTakeOver': return [...clock, { action, incarnation: apply(is('session'), 'incarnation') }];
-    case 'CommitRelease': return [...clock, { action: apply(is('session'), 'freed') ? 'CommitEnd' : 'RefuseTakeoverWait' }];
     default: return [{ action, term }, ...acknowledged];
   }
 }
@@ -38,10 +35,10 @@ function viewer(constants, unit) {
   const code = compile(module, { invariants: [], init: module.init, next: module.next, actions: [] });
   const of = (name) => constants.get(name) * unit;
   const given = {
-    Ttl: of('Ttl'), Grace: of('Grace'), Rate: unit, Drift: 1, Grain: 0, MaxTime: 0, MaxTerm: 0, MaxIncarnation: 0, Mutant: 'none',
+    Ttl: of('Ttl'), Grace: of('Grace'), Rate: unit, Drift: 1, Grain: 0, MaxTime: 0, MaxTerm: 0, Mutant: 'none',
     First: {
       now: 0, leadership: { term: 1, began: 0, time: 0, silence: 0 }, logTime: 0, state: 'alive', since: 0, last: 0,
-      silence: 0, incarnation: 1, from: -1, left: false, over: 0,
+      silence: 0, over: 0,
     },
   };
   const playing = (trace) => code(new Map(Object.entries({ ...given, Trace: trace }).map(([k, v]) => [k, valueOf(v)])));

@@ -1,11 +1,11 @@
 // Extracts a trace for each session from a recorded run. It has the log entries that concern the
 // session, and the heartbeats whose acknowledgement its client received.
 
-import { besideSessions, beyond, of } from './projection.mjs';
+import { besideSessions, of } from './projection.mjs';
 
 export const name = 'SessionTrace';
 export const base = 'SessionView';
-export const invariants = ['ExclusionByValidity', 'NothingExpiresEarly', 'SilenceIsTrue', 'TakeoverWaitIsKept', 'LogTimeIsTrue'];
+export const invariants = ['ExclusionByValidity', 'NothingExpiresEarly', 'SilenceIsTrue', 'LogTimeIsTrue'];
 
 // perMille is the unit of clock rates.
 const perMille = 1000;
@@ -15,7 +15,6 @@ const perMille = 1000;
 function stepOf(command, result, session, at) {
   if (command.session !== session) return null;
   const refused = result.kind === 'refused';
-  if (refused && result.reason === 'takeover-wait') return { action: 'RefuseTakeoverWait' };
   switch (command.kind) {
     case 'silent': return refused ? { action: 'CommitRefused', term: command.term, at }
       : { action: 'CommitSilent', term: command.term, observed: command.observed_ns ?? 0 };
@@ -27,16 +26,11 @@ function stepOf(command, result, session, at) {
 
 // changed returns the step for a change of a session, or null.
 function changed(change) {
-  switch (change.kind) {
-    case 'session-taken-over': return { action: 'CommitTakeOver', incarnation: change.incarnation };
-    case 'session-left': return { action: 'CommitLeave' };
-    case 'session-ended': return { action: 'CommitEnd' };
-    case 'ttl-changed': return { why: beyond[change.kind] };
-    default: return of(besideSessions, change.kind, 'the change') && null;
-  }
+  if (change.kind === 'session-ended') return { action: 'CommitEnd' };
+  return of(besideSessions, change.kind, 'the change') && null;
 }
 
-// eventsOf returns the events of a session since its opening, and what was left out.
+// eventsOf returns the events of a session since its opening.
 function eventsOf(lines, session, opened) {
   const events = [];
   let now = opened.at;
@@ -78,9 +72,7 @@ function eventsOf(lines, session, opened) {
     events.push(...steps);
     over ||= steps.some((s) => s.action === 'CommitExpire' || s.action === 'CommitEnd');
   }
-  const cut = events.findIndex((e) => e.why);
-  if (cut < 0) return { events, left: { events: 0, why: null } };
-  return { events: events.slice(0, cut), left: { events: events.length - cut, why: events[cut].why } };
+  return events;
 }
 
 // ownerOf returns the index of the command that made a change: the first one whose answer has the
@@ -119,13 +111,13 @@ export function tracesOf(recorded) {
   }
   return list.map(({ session, opened, ttl, grace, leadership: t }) => ({
     name: `session ${session}`,
-    ...eventsOf(lines, session, opened),
+    events: eventsOf(lines, session, opened),
     constants: {
       Ttl: ttl, Grace: grace, Rate: perMille, Drift: drift, Grain: 1,
-      MaxTime: 0, MaxTerm: 0, MaxIncarnation: 0, Mutant: 'none',
+      MaxTime: 0, MaxTerm: 0, Mutant: 'none',
       First: {
         now: opened.at, leadership: t, logTime: opened.clock, state: 'alive', since: opened.at, last: openedAt(lines, session, opened),
-        silence: 0, incarnation: 1, from: -1, left: false, over: 0,
+        silence: 0, over: 0,
       },
     },
   }));
