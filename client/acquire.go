@@ -185,7 +185,7 @@ func (a *acquire) awaitValidityLocked(ctx context.Context) bool {
 // giveBackLocked releases the grants, because the caller has given up or cannot have all of them. The caller is told that
 // nothing is held once the service has confirmed it.
 func (a *acquire) giveBackLocked() {
-	// A session that is being ended or left keeps its grants until then.
+	// A session that is being ended keeps its grants until then.
 	keeps := a.session.ending && !a.abandoned
 	a.abandoned, a.disposing = true, 1
 	for i := range a.parts {

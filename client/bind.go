@@ -26,7 +26,7 @@ func (l *link) bindLocked(s *Session) {
 	b.oneConn = true
 	b.link = l
 	b.frame.Body = &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{
-		Session: uint64(s.id), Incarnation: s.incarnation, Secret: s.secret,
+		Session: uint64(s.id), Secret: s.secret,
 	}}
 	if !l.sendLocked(&b.call) {
 		l.waiting = append(l.waiting, &b.call)

@@ -58,7 +58,9 @@ func (r *request) withdrawLocked(why error) (problem error) {
 	if s.window.hasCapacity() { // otherwise only the request's own answer can free a sequence for the cancellation
 		s.link.discard(&r.call)
 	}
-	s.newCancel(r.op, r.path, r.sequence, r.cancelledLocked).issueLocked()
+	c := s.newRequest(r.op, r.path, r.cancelledLocked)
+	c.frame.Body = &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: &c.header, Target: r.sequence}}
+	c.issueLocked()
 	return problem
 }
 
@@ -76,13 +78,6 @@ func (r *request) takeBackLocked() bool {
 	r.sequence = 0
 	s.window.reuse(sequence)
 	return true
-}
-
-// newCancel returns a request that cancels the one with the sequence target.
-func (s *Session) newCancel(op, path string, target uint64, decided deciderFunc) *request {
-	c := s.newRequest(op, path, decided)
-	c.frame.Body = &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: &c.header, Target: target}}
-	return c
 }
 
 // cancelledLocked handles the decision on the request's cancellation. One that came too late says nothing new.

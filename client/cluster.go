@@ -161,16 +161,6 @@ func (c *Cluster) Members() []Member {
 
 func (c *Cluster) newOwner() OwnerID { return OwnerID(c.lastOwner.Add(1)) }
 
-// reserveOwner ensures that NewOwner does not return this owner, which another process has used.
-func (c *Cluster) reserveOwner(used OwnerID) {
-	for {
-		last := c.lastOwner.Load()
-		if uint64(used) <= last || c.lastOwner.CompareAndSwap(last, uint64(used)) {
-			return
-		}
-	}
-}
-
 // now reads the three clocks.
 func (c *Cluster) now() validity.Reading {
 	k := c.deps.Clocks

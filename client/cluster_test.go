@@ -207,29 +207,6 @@ func TestClusterExpiresTheDead(t *testing.T) {
 	})
 }
 
-func TestClusterTakeOver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
-		first, _ := c.connect(t)
-		second, _ := c.connect(t)
-		old := session(t, first)
-		g, err := old.Lock("/a").Acquire(t.Context())
-		require.NoError(t, err)
-		heir, err := second.TakeOver(t.Context(), old.Credential())
-		require.NoError(t, err)
-		<-mono.After(time.Second)
-		assert.Equal(t, client.StateExpired, old.State())
-		require.ErrorIs(t, context.Cause(old.Context()), client.ReasonTakenOver)
-		require.Len(t, heir.Grants(), 1)
-		inherited := heir.Grants()[0]
-		assert.Equal(t, g.Token(), inherited.Token())
-		assert.True(t, inherited.Held())
-		began := mono.Now()
-		require.NoError(t, inherited.Release(t.Context()))
-		assert.Greater(t, mono.Since(began), 5*time.Second, "the release waits until the old process no longer considers the lock valid")
-	})
-}
-
 func TestClusterHoldsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, nodestest.Config{Latency: 5 * time.Millisecond})

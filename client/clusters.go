@@ -104,17 +104,5 @@ func (r *router) race(ctx context.Context, clients []*Cluster, try func(ctx cont
 // It sends no request, and returns [ErrInvalid] with [ReasonWrongCluster] for an unknown name.
 func (c *Client) In(cluster string) (*Cluster, error) { return c.router.client(cluster) }
 
-// find is like In, but looks for a cluster that has been added lately.
-func (c *Client) find(ctx context.Context, cluster string) (*Cluster, error) {
-	if one, err := c.In(cluster); err == nil {
-		return one, err
-	}
-	c.router.reloadTable(ctx, c.home, func() bool { return c.router.table.Load() == nil })
-	if _, err := c.Clusters(ctx); err != nil {
-		return nil, err
-	}
-	return c.In(cluster)
-}
-
 // Cluster returns the cluster that the session belongs to.
 func (s *Session) Cluster() *Cluster { return s.client }

@@ -116,16 +116,20 @@ func TestCancelledUpgradeIsWithdrawn(t *testing.T) {
 func TestUpgradeAfterAWithdrawnDowngrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, nodestest.Config{})
-		one, _ := c.connect(t)
-		two, _ := c.connect(t)
-		old := session(t, one)
-		token := acquire(t, old, "/a").Token()
-		s, err := two.TakeOver(t.Context(), old.Credential())
-		require.NoError(t, err)
-		g := s.Grants()[0]
+		one, host := c.connect(t)
+		g := acquire(t, session(t, one), "/a")
+		token := g.Token()
+		for _, node := range c.Names() {
+			c.Net().Cut(host, node)
+			c.Net().CutConnections(host, node)
+		}
+		<-mono.After(100 * time.Millisecond)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		require.ErrorIs(t, g.Downgrade(ctx), context.DeadlineExceeded, "nothing weakens a grant right after a take-over")
+		require.ErrorIs(t, g.Downgrade(ctx), context.DeadlineExceeded)
+		for _, node := range c.Names() {
+			c.Net().Join(host, node)
+		}
 		require.NoError(t, g.Upgrade(t.Context()))
 		assert.Equal(t, client.ModeExclusive, g.Mode())
 		assert.Equal(t, token, g.Token())
@@ -154,30 +158,6 @@ func TestUpgradeOutlivesTheLeader(t *testing.T) {
 		require.NoError(t, mine.Release(t.Context()))
 		_, err := s.Lock("/a").TryAcquire(t.Context())
 		require.NoError(t, err, "nothing is left")
-	})
-}
-
-// A take-over withdraws a waiting conversion and keeps the grant.
-func TestTakeOverOfAConversion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
-		one, _ := c.connect(t)
-		two, _ := c.connect(t)
-		s := session(t, one)
-		mine := acquire(t, s, "/a", client.WithMode(client.ModeShared))
-		other := acquire(t, session(t, two), "/a", client.WithMode(client.ModeShared))
-		done := make(chan error, 1)
-		go func() { done <- mine.Upgrade(t.Context()) }()
-		<-mono.After(time.Second)
-		heir, err := two.TakeOver(t.Context(), s.Credential())
-		require.NoError(t, err)
-		require.ErrorIs(t, <-done, client.ReasonTakenOver)
-		require.NoError(t, other.Release(t.Context()))
-		grants := heir.Grants()
-		require.Len(t, grants, 1)
-		require.NoError(t, grants[0].Upgrade(t.Context()))
-		require.NoError(t, grants[0].Downgrade(t.Context()), "once the takeover wait is over")
-		require.NoError(t, grants[0].Release(t.Context()))
 	})
 }
 

@@ -40,12 +40,6 @@ func finishLockInfo(l *LockInfo, _ *lockstepv1.Lock) {
 	}
 }
 
-func finishSessionInfo(s *SessionInfo, _ *lockstepv1.SessionInfo) {
-	if s.Left && s.State == StateJeopardy {
-		s.State = StateAlive // nobody is expected to send heartbeats, so nothing is wrong
-	}
-}
-
 // timeOfDay converts Unix time in nanoseconds. In the protocol, 0 means the zero time.
 func timeOfDay(ns int64) time.Time {
 	if ns == 0 {

@@ -154,7 +154,7 @@ func (s *Session) accepts() bool {
 // also take effect. ErrHeld and ErrTimeout are not retryable: the lock may stay held for long.
 func Retryable(err error) bool {
 	switch {
-	case errors.Is(err, ReasonClosed), errors.Is(err, ReasonTakenOver):
+	case errors.Is(err, ReasonClosed):
 		return false
 	case errors.Is(err, ErrSessionExpired):
 		return true

@@ -19,16 +19,8 @@ func (s *Session) endedErrorLocked() *Error {
 	return &Error{Op: "session", Err: ErrSessionExpired, Detail: "the service has ended it; open a new session"}
 }
 
-// endRequest is the request with which a client ends or leaves its session. It either releases everything, or leaves
-// everything to a process that takes the session over.
+// endRequest is the request with which a client ends its session.
 type endRequest struct{ request }
-
-func (s *Session) newEndRequest(op string) *endRequest {
-	f := new(endRequest)
-	f.init(s, op, "", f)
-	f.ready = make(chan struct{})
-	return f
-}
 
 // End ends the session and releases everything that it holds, so that waiting requests are granted
 // at once. All grants become invalid before the request is sent. End returns nil if the session was
@@ -36,22 +28,10 @@ func (s *Session) newEndRequest(op string) *endRequest {
 // request continues in the background. The session sends no more heartbeats and ends after its TTL
 // at the latest.
 func (s *Session) End(ctx context.Context) error {
-	f := s.newEndRequest("end session")
+	f := new(endRequest)
+	f.init(s, "end session", "", f)
+	f.ready = make(chan struct{})
 	f.frame.Body = &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: &f.header}}
-	return f.run(ctx)
-}
-
-// Leave leaves the session, and everything that it holds, to a process that takes it over before
-// its TTL ends. All grants become invalid here before the request is sent, so the other process
-// need not wait for that.
-func (s *Session) Leave(ctx context.Context) error {
-	f := s.newEndRequest("leave session")
-	f.frame.Body = &lockstepv1.ClientFrame_LeaveSession{LeaveSession: &lockstepv1.LeaveSession{Header: &f.header}}
-	return f.run(ctx)
-}
-
-func (f *endRequest) run(ctx context.Context) error {
-	s := f.session
 	s.mu.Lock()
 	if s.cause != nil {
 		defer s.mu.Unlock()
@@ -73,8 +53,7 @@ func (f *endRequest) run(ctx context.Context) error {
 }
 
 // dropAcquiresLocked ends all acquires and conversions with the session. Those that no node has
-// received are never sent: in a session that is left, they could acquire a lock that nobody knows
-// of.
+// received are never sent.
 func (f *endRequest) dropAcquiresLocked() {
 	s := f.session
 	requests := s.window.all()
@@ -92,7 +71,7 @@ func (f *endRequest) dropAcquiresLocked() {
 
 // ignoreEnded turns the error that the session was already over into success.
 func (f *endRequest) ignoreEnded(why error) error {
-	if errors.Is(why, errEnded) || errors.Is(why, ErrSessionExpired) && !errors.Is(why, ReasonClosed) && !errors.Is(why, ReasonTakenOver) {
+	if errors.Is(why, errEnded) || errors.Is(why, ErrSessionExpired) && !errors.Is(why, ReasonClosed) {
 		return nil
 	}
 	return sessionError(f.op, "", why)

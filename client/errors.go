@@ -80,8 +80,6 @@ const (
 
 // Reasons that come with ErrSessionExpired.
 const (
-	// ReasonTakenOver: another process has taken the session over.
-	ReasonTakenOver Reason = "another process has taken the session over"
 	// ReasonNewEpoch: the cluster has begun a new epoch, which ends all sessions of the old one.
 	ReasonNewEpoch Reason = "the cluster has begun a new epoch"
 	// ReasonClosed: the application has closed the client or ended the session. It comes with

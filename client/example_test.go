@@ -150,29 +150,6 @@ func ExampleShared() {
 	// true
 }
 
-// A restarted process continues the session of its killed predecessor.
-func ExampleClient_TakeOver() {
-	ctx := context.Background()
-	before := connect()
-	old, _ := before.NewSession(ctx)
-	grant, _ := old.Lock("/example/take-over").Acquire(ctx)
-	credential := old.Credential() // stored where only the successor can read it
-	before.Close()
-
-	after := connect()
-	defer after.Close()
-	session, err := after.TakeOver(ctx, credential)
-	if err != nil {
-		fmt.Println(err)
-		return
-	}
-	for _, g := range session.Grants() {
-		fmt.Println(g.Path(), g.Held(), g.Token() == grant.Token())
-	}
-	// Output:
-	// /example/take-over true true
-}
-
 // A watch is a loop over events.
 func ExampleClient_Watch() {
 	ctx := context.Background()

@@ -170,11 +170,6 @@ func (s *service) endWait(w *fakeWaiter, reason lockstepv1.EndReason) bool {
 }
 
 func (s *service) release(x *fakeSession, m *lockstepv1.Release) *lockstepv1.NodeFrame {
-	if left := mono.Until(x.takeoverWait); left > 0 {
-		f := refusal(lockstepv1.Reason_REASON_TAKEOVER_WAIT)
-		f.GetRefusal().RetryAfterNs = int64(left)
-		return f
-	}
 	g := s.find(m.GetPath(), m.GetToken())
 	if g == nil || g.GetSession() != x.info.GetSession() || g.GetOwner() != m.GetOwner() {
 		return refusal(lockstepv1.Reason_REASON_NOT_HOLDER)

@@ -51,37 +51,12 @@ func (o *fakeStream) decide(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 		return o.open(b.OpenSession)
 	case *lockstepv1.ClientFrame_BindSession:
 		x := s.sessions[b.BindSession.GetSession()]
-		switch {
-		case x == nil:
+		if x == nil {
 			return refusal(lockstepv1.Reason_REASON_SESSION_UNKNOWN)
-		case x.info.GetIncarnation() != b.BindSession.GetIncarnation():
-			return refusal(lockstepv1.Reason_REASON_SESSION_SUPERSEDED)
 		}
 		o.bind(x)
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: &lockstepv1.SessionBound{
 			TtlNs: x.info.GetTtlNs(), GraceNs: x.info.GetGraceNs(), Position: &lockstepv1.Position{Index: s.index, N: ^uint32(0)},
-		}}}
-	case *lockstepv1.ClientFrame_TakeOverSession:
-		x := s.sessions[b.TakeOverSession.GetSession()]
-		switch {
-		case x == nil:
-			return refusal(lockstepv1.Reason_REASON_SESSION_UNKNOWN)
-		case !bytes.Equal(x.secret, b.TakeOverSession.GetSecret()):
-			return refusal(lockstepv1.Reason_REASON_NOT_YOURS)
-		}
-		x.info.Incarnation++
-		at := s.at()
-		s.push(x, &lockstepv1.Event{Kind: lockstepv1.EventKind_EVENT_KIND_SESSION_TAKEN_OVER, Position: at, Incarnation: x.info.GetIncarnation()})
-		o.bind(x)
-		x.takeoverWait = mono.Now().Add(s.takeoverWait)
-		last := uint64(0)
-		for seq := range x.answers {
-			last = max(last, seq)
-		}
-		x.answers = make(map[uint64]*lockstepv1.NodeFrame)
-		x.acked = last
-		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionTakenOver{SessionTakenOver: &lockstepv1.SessionTakenOver{
-			Incarnation: x.info.GetIncarnation(), TtlNs: x.info.GetTtlNs(), GraceNs: x.info.GetGraceNs(), Position: at, LastSequence: last,
 		}}}
 	case *lockstepv1.ClientFrame_GetSession:
 		x := s.sessions[b.GetSession.GetSession()]
@@ -110,15 +85,9 @@ func (o *fakeStream) decide(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 		return o.sequenced(b.RevocationSeen.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame {
 			return s.revocationSeen(x, b.RevocationSeen.GetNumber())
 		})
-	case *lockstepv1.ClientFrame_ShortenTtl:
-		return o.sequenced(b.ShortenTtl.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame { return s.shorten(x, b.ShortenTtl) })
 	case *lockstepv1.ClientFrame_EndSession:
 		return o.sequenced(b.EndSession.GetHeader(), func(x *fakeSession) *lockstepv1.NodeFrame {
 			s.expire(x, lockstepv1.EndReason_END_REASON_SESSION_ENDED)
-			return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Done{Done: &lockstepv1.Done{Position: s.at()}}}
-		})
-	case *lockstepv1.ClientFrame_LeaveSession:
-		return o.sequenced(b.LeaveSession.GetHeader(), func(*fakeSession) *lockstepv1.NodeFrame {
 			return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Done{Done: &lockstepv1.Done{Position: s.at()}}}
 		})
 	}
@@ -154,7 +123,7 @@ func (o *fakeStream) open(m *lockstepv1.OpenSession) *lockstepv1.NodeFrame {
 	if x == nil {
 		s.lastID++
 		x = &fakeSession{
-			info:   &lockstepv1.SessionInfo{Session: s.lastID, Incarnation: 1, TtlNs: m.GetTtlNs(), GraceNs: m.GetGraceNs(), Label: m.GetLabel()},
+			info:   &lockstepv1.SessionInfo{Session: s.lastID, TtlNs: m.GetTtlNs(), GraceNs: m.GetGraceNs(), Label: m.GetLabel()},
 			secret: m.GetSecret(), answers: make(map[uint64]*lockstepv1.NodeFrame), cancelled: make(map[uint64]bool),
 		}
 		x.grantsAt = s.at()
@@ -167,7 +136,7 @@ func (o *fakeStream) open(m *lockstepv1.OpenSession) *lockstepv1.NodeFrame {
 	}
 	o.bind(x)
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionOpened{SessionOpened: &lockstepv1.SessionOpened{
-		Session: x.info.GetSession(), Incarnation: 1, TtlNs: m.GetTtlNs(), GraceNs: m.GetGraceNs(),
+		Session: x.info.GetSession(), TtlNs: m.GetTtlNs(), GraceNs: m.GetGraceNs(),
 		Position: &lockstepv1.Position{Index: s.index, N: ^uint32(0)},
 	}}}
 }
@@ -181,8 +150,6 @@ func (o *fakeStream) sequenced(h *lockstepv1.RequestHeader, do func(*fakeSession
 		return refusal(lockstepv1.Reason_REASON_SESSION_EXPIRED)
 	case !o.bound[h.GetSession()]:
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Problem{Problem: &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NOT_BOUND}}}
-	case h.GetIncarnation() != x.info.GetIncarnation():
-		return refusal(lockstepv1.Reason_REASON_SESSION_SUPERSEDED)
 	}
 	for x.acked < h.GetAcknowledgedThrough() {
 		x.acked++

@@ -42,11 +42,6 @@ func (s *service) revoked(m *lockstepv1.Revoke) *lockstepv1.NodeFrame {
 }
 
 func (s *service) revocationSeen(x *fakeSession, number uint64) *lockstepv1.NodeFrame {
-	if left := mono.Until(x.takeoverWait); left > 0 {
-		f := refusal(lockstepv1.Reason_REASON_TAKEOVER_WAIT)
-		f.GetRefusal().RetryAfterNs = int64(left)
-		return f
-	}
 	for _, l := range s.locks {
 		for _, g := range slices.Clone(l.holders) {
 			if g.GetSession() == x.info.GetSession() && g.GetRevocation() == number {
@@ -54,20 +49,5 @@ func (s *service) revocationSeen(x *fakeSession, number uint64) *lockstepv1.Node
 			}
 		}
 	}
-	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Done{Done: &lockstepv1.Done{Position: s.at()}}}
-}
-
-// retime changes the TTL of a session.
-func (s *service) retime(x *fakeSession, ttl, grace int64) {
-	x.info.TtlNs, x.info.GraceNs = ttl, grace
-	x.ttlVersion++
-}
-
-func (s *service) shorten(x *fakeSession, m *lockstepv1.ShortenTTL) *lockstepv1.NodeFrame {
-	if m.GetVersion() != x.ttlVersion {
-		return refusal(lockstepv1.Reason_REASON_TTL_CHANGED)
-	}
-	s.retime(x, m.GetTtlNs(), m.GetGraceNs())
-	x.offered = 0
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Done{Done: &lockstepv1.Done{Position: s.at()}}}
 }

@@ -33,8 +33,6 @@ type service struct {
 	locks     map[string]*fakeLock
 	// executed counts the effects of changing requests, by session and sequence.
 	executed map[[2]uint64]int
-	// takeoverWait is how long after a take-over requests that weaken a grant are refused.
-	takeoverWait time.Duration
 
 	// intercept, if set, sees every request. If it returns true, the request is dropped without
 	// being executed.
@@ -62,20 +60,15 @@ type service struct {
 }
 
 type fakeSession struct {
-	info         *lockstepv1.SessionInfo
-	secret       []byte
-	answers      map[uint64]*lockstepv1.NodeFrame
-	acked        uint64
-	cancelled    map[uint64]bool
-	ended        []*lockstepv1.WaitOutcome
-	on           *fakeStream
-	expiry       clockwork.Timer
-	takeoverWait time.Time
-	grantsAt     *lockstepv1.Position
-	// ttlVersion counts the changes of the TTL. offered is the original TTL that the service
-	// offers.
-	ttlVersion uint64
-	offered    time.Duration
+	info      *lockstepv1.SessionInfo
+	secret    []byte
+	answers   map[uint64]*lockstepv1.NodeFrame
+	acked     uint64
+	cancelled map[uint64]bool
+	ended     []*lockstepv1.WaitOutcome
+	on        *fakeStream
+	expiry    clockwork.Timer
+	grantsAt  *lockstepv1.Position
 }
 
 type fakeLock struct {
@@ -244,12 +237,8 @@ func (o *fakeStream) heartbeats(node string, id uint64, r *lockstepv1.SendHeartb
 			result.State = lockstepv1.HeartbeatResult_STATE_GONE
 		case !o.bound[h.GetSession()]:
 			result.State = lockstepv1.HeartbeatResult_STATE_NOT_BOUND
-		case x.info.GetIncarnation() != h.GetIncarnation():
-			result.State = lockstepv1.HeartbeatResult_STATE_SUPERSEDED
 		default:
 			result.TtlNs, result.GraceNs, result.GrantsPosition = x.info.GetTtlNs(), x.info.GetGraceNs(), x.grantsAt
-			result.TtlVersion = x.ttlVersion
-			result.OfferedTtlNs, result.OfferedGraceNs = int64(x.offered), int64(x.offered*2/5)
 			if s.problem == nil {
 				x.expiry.Reset(time.Duration(x.info.GetTtlNs()))
 			}

@@ -16,8 +16,6 @@ type feed struct {
 	seen Position
 	// fetch is set from a gap in the events until the state has arrived.
 	fetch *fetch
-	// withdrawing counts the unanswered cancellations of waits that an earlier process began.
-	withdrawing int
 }
 
 // begin is called when the session was bound to a stream, which delivers the events after at.
@@ -111,11 +109,6 @@ func (f *feed) eventLocked(e *lockstepv1.Event) {
 		if h != nil {
 			h.revoker = revoker(e.GetRevoker())
 			h.revokingLocked(e.GetRevocation())
-		}
-	case lockstepv1.EventKind_EVENT_KIND_SESSION_TAKEN_OVER:
-		if e.GetIncarnation() > s.incarnation {
-			probe.Reached(probe.ClientWasTakenOver)
-			s.endLocked(errTakenOver())
 		}
 	case lockstepv1.EventKind_EVENT_KIND_SESSION_EXPIRED, lockstepv1.EventKind_EVENT_KIND_SESSION_ENDED,
 		lockstepv1.EventKind_EVENT_KIND_SESSION_GONE:

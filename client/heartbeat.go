@@ -6,7 +6,6 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
-	"lockstep/internal/probe"
 	"lockstep/transport"
 )
 
@@ -124,7 +123,7 @@ func (c *conn) beat(sessions []*Session) error {
 	l := c.link
 	heartbeats := make([]*lockstepv1.Heartbeat, len(sessions))
 	for i, s := range sessions {
-		heartbeats[i] = &lockstepv1.Heartbeat{Session: uint64(s.id), Incarnation: s.incarnation}
+		heartbeats[i] = &lockstepv1.Heartbeat{Session: uint64(s.id)}
 	}
 	l.mu.Lock()
 	b := c.beats
@@ -212,24 +211,14 @@ func (c *conn) handleResult(s *Session, b bundle, r *lockstepv1.HeartbeatResult)
 	switch r.GetState() {
 	case lockstepv1.HeartbeatResult_STATE_ALIVE:
 		s.acknowledged(b.from, b.stamp, r)
-		interval := heartbeatInterval(s.TTL(), s.Grace())
 		l.mu.Lock()
 		s.beatTries = 0
-		s.interval = interval
-		// With a shorter TTL, the session may become invalid before the next planned heartbeat.
-		if at := b.from.Mono.Add(interval); at.Before(s.nextBeat) {
-			s.nextBeat = at
-			c.kickLocked()
-		}
 		l.mu.Unlock()
 	case lockstepv1.HeartbeatResult_STATE_GONE:
 		s.mu.Lock()
 		why := s.endedErrorLocked()
 		s.mu.Unlock()
 		s.over(why)
-	case lockstepv1.HeartbeatResult_STATE_SUPERSEDED:
-		probe.Reached(probe.ClientWasTakenOver)
-		s.over(errTakenOver())
 	case lockstepv1.HeartbeatResult_STATE_NOT_BOUND:
 		l.rebind(s, c)
 		l.retryHeartbeats(c, nil, s)

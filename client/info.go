@@ -121,14 +121,13 @@ func (l LockInfo) Clone() LockInfo {
 
 // SessionInfo describes a session as recorded in the log.
 type SessionInfo struct {
-	Session     SessionID     `json:"session"`
-	Incarnation uint32        `json:"incarnation"`
-	State       State         `json:"state"`
-	Ended       bool          `json:"ended,omitempty"`
-	Principal   string        `json:"principal"`
-	Label       string        `json:"label,omitempty"`
-	TTL         time.Duration `json:"ttl_ns"`
-	Grace       time.Duration `json:"grace_ns"`
+	Session   SessionID     `json:"session"`
+	State     State         `json:"state"`
+	Ended     bool          `json:"ended,omitempty"`
+	Principal string        `json:"principal"`
+	Label     string        `json:"label,omitempty"`
+	TTL       time.Duration `json:"ttl_ns"`
+	Grace     time.Duration `json:"grace_ns"`
 	// Remaining is the time until a lease ends, unless it is extended. It is 0 if the lease has no end or waits.
 	Remaining time.Duration `json:"remaining_ns,omitempty"`
 	// Silence is how long the session has been silent, as recorded in the log.
@@ -137,8 +136,6 @@ type SessionInfo struct {
 	Waiters    uint32        `json:"waiters"`
 	Opened     Position      `json:"opened"`
 	OpenedTime LogTime       `json:"opened_ns"`
-	// Left is set while nobody uses the session: its client has left it to a process that will take it over.
-	Left bool `json:"left,omitempty"`
 	// Heard is how long ago the leader received the last heartbeat. 0: the node that answered does not know.
 	Heard time.Duration `json:"heard_ns,omitempty"`
 	// Requests is the session's recent request rate per second, and Address is the address of its client. Only the
@@ -147,8 +144,8 @@ type SessionInfo struct {
 	Address  string  `json:"address,omitempty"`
 	// Lease is set if this describes a lease, not a session. TTL is then 0 if the lease lasts until it is released.
 	Lease bool `json:"lease,omitempty"`
-	// Ending is set if a session has missed heartbeats. For a lease and a session that was left, it is set during the last quarter of
-	// the TTL, for at most a minute.
+	// Ending is set if a session has missed heartbeats. For a lease, it is set during the last quarter
+	// of the TTL, for at most a minute.
 	Ending bool `json:"ending,omitempty"`
 	// Cluster is as in LockInfo.
 	Cluster string `json:"cluster,omitempty"`
@@ -300,21 +297,20 @@ type Event struct {
 	Kind     EventKind `json:"kind"`
 	Time     LogTime   `json:"time_ns"`
 	// Clock is the time of day by the clock of the leader, zero if the node does not know.
-	Clock       time.Time `json:"-"`
-	Path        string    `json:"path,omitempty"`
-	Session     SessionID `json:"session,omitempty"`
-	Incarnation uint32    `json:"incarnation,omitempty"`
-	Principal   string    `json:"principal,omitempty"`
-	Label       string    `json:"label,omitempty"` // of the session; only in watches, with EventQueued and EventGranted
-	Owner       OwnerID   `json:"owner,omitempty"`
-	Mode        Mode      `json:"mode,omitempty"`
-	Token       Token     `json:"token,omitempty"`
-	Floor       Token     `json:"floor,omitempty"`
-	Previous    Token     `json:"previous,omitempty"`
-	Count       uint32    `json:"count,omitempty"`
-	Permits     uint32    `json:"permits,omitempty"`
-	Waiter      WaiterID  `json:"waiter,omitempty"`
-	Sequence    uint64    `json:"sequence,omitempty"`
+	Clock     time.Time `json:"-"`
+	Path      string    `json:"path,omitempty"`
+	Session   SessionID `json:"session,omitempty"`
+	Principal string    `json:"principal,omitempty"`
+	Label     string    `json:"label,omitempty"` // of the session; only in watches, with EventQueued and EventGranted
+	Owner     OwnerID   `json:"owner,omitempty"`
+	Mode      Mode      `json:"mode,omitempty"`
+	Token     Token     `json:"token,omitempty"`
+	Floor     Token     `json:"floor,omitempty"`
+	Previous  Token     `json:"previous,omitempty"`
+	Count     uint32    `json:"count,omitempty"`
+	Permits   uint32    `json:"permits,omitempty"`
+	Waiter    WaiterID  `json:"waiter,omitempty"`
+	Sequence  uint64    `json:"sequence,omitempty"`
 	// Until is the log time at which a hold, a wait or a lock delay ends, 0 if it has no limit.
 	Until  LogTime   `json:"until_ns,omitempty"`
 	Reason EndReason `json:"reason,omitempty"`
@@ -323,8 +319,7 @@ type Event struct {
 	// Value is the new value, with EventValueSet.
 	Value *Value `json:"value,omitempty"`
 	// Revocation is the number of a revocation.
-	Revocation uint64        `json:"revocation,omitempty"`
-	TTL        time.Duration `json:"ttl_ns,omitempty"`
+	Revocation uint64 `json:"revocation,omitempty"`
 	// Age is the age of an owner that has to give way, with EventWaitEnded and EventRevoking. Older
 	// owners have smaller numbers.
 	Age uint64 `json:"age,omitempty"`

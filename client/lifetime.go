@@ -11,11 +11,8 @@ import (
 
 // lifetime says how long a session and its grants are valid. Guarded by Session.mu.
 type lifetime struct {
-	// ttl and grace are the values that this client uses, as of ttlVersion. The service has either
-	// set them, or offered them (shortening): then it has yet to learn that the client accepted.
+	// ttl and grace do not change after the session is opened.
 	ttl, grace time.Duration
-	ttlVersion uint64
-	shortening bool
 	// span is the validity of the session, grantSpan that of its grants.
 	span, grantSpan validity.Span
 	// pending is set while the last acknowledged heartbeat does not count for the grants. It extends them by next once the
@@ -43,47 +40,12 @@ func (l *lifetime) extend(from validity.Reading, changed Position, now validity.
 // due reports whether the last heartbeat begins to count for the grants, if the session has seen its events up to seen.
 func (l *lifetime) due(seen Position) bool { return l.pending && l.changed.Compare(seen) <= 0 }
 
-// retime applies the TTL from a heartbeat's answer. The service lengthens TTLs under load, and offers the original TTL when
-// the load has passed. Answers may overtake each other, so versions show which one is newer. retime reports whether it has
-// begun to use a shorter TTL.
-func (l *lifetime) retime(r *lockstepv1.HeartbeatResult) (shortened bool) {
-	ttl, grace := time.Duration(r.GetTtlNs()), time.Duration(r.GetGraceNs())
-	if ttl > 0 && r.GetTtlVersion() > l.ttlVersion {
-		if ttl > l.ttl {
-			probe.Reached(probe.ClientHeardOfALongerTTL)
-		}
-		l.ttl = ttl
-		l.grace = grace
-		l.ttlVersion = r.GetTtlVersion()
-	}
-	ttl, grace = time.Duration(r.GetOfferedTtlNs()), time.Duration(r.GetOfferedGraceNs())
-	if ttl <= 0 || ttl >= l.ttl || r.GetTtlVersion() != l.ttlVersion || l.shortening {
-		return false
-	}
-	l.ttl, l.grace = ttl, grace
-	length := validity.SessionLength(ttl, grace)
-	l.span.Cut(length)
-	l.grantSpan.Cut(length)
-	l.next.Cut(length)
-	l.shortening = true
-	return true
-}
-
 // acknowledged extends validity by a heartbeat that the service has acknowledged.
 func (s *Session) acknowledged(from validity.Reading, stamp time.Duration, r *lockstepv1.HeartbeatResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.cause != nil || s.ending {
 		return
-	}
-	if s.lifetime.retime(r) {
-		// The service uses the longer TTL until it has this request. If it has lengthened the TTL again meanwhile, it
-		// refuses, and the next heartbeat's answer brings the new TTL.
-		shorten := s.newRequest("shorten the TTL", "", func(decision) { s.lifetime.shortening = false })
-		shorten.frame.Body = &lockstepv1.ClientFrame_ShortenTtl{ShortenTtl: &lockstepv1.ShortenTTL{
-			Header: &shorten.header, TtlNs: r.GetOfferedTtlNs(), GraceNs: r.GetOfferedGraceNs(), Version: r.GetTtlVersion(),
-		}}
-		shorten.issueLocked()
 	}
 	changed := position(r.GetGrantsPosition())
 	behind := changed.Compare(s.feed.seen) > 0

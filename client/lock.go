@@ -48,7 +48,7 @@ func (l *Lock) Owner() OwnerID { return l.ownerSlot.owner }
 //     ([ReasonLimit]).
 //   - [ErrOutcomeUnknown]: the client withdraws the request, or releases the lock, in the background.
 //   - [ErrLost]: the grant ended before this client learned of it.
-//   - [ErrSessionExpired]: the session has ended, or was taken over ([ReasonTakenOver]).
+//   - [ErrSessionExpired]: the session has ended.
 //   - [ErrNotPermitted]: the client lacks the right to acquire the lock.
 //   - [ErrInvalid]: the path or an option is invalid. See also [ReasonConversion], [ReasonAlreadyWaiting],
 //     [ReasonPermits] and [ReasonOrder], and in a federation [ReasonMoved] and [ReasonApart].
@@ -116,7 +116,7 @@ func (l *Lock) check(ctx context.Context, o *lockOptions) error {
 // Grant is one acquisition of a lock. It is safe for concurrent use.
 type Grant struct {
 	session *Session
-	lock    *Lock // nil if the session was taken over
+	lock    *Lock
 	held    *held
 
 	// Guarded by Session.mu.

@@ -22,11 +22,12 @@ func TestSessionsSayWhatTheirClientsDo(t *testing.T) {
 		cl, _ := c.Connect(t)
 		busy, err := cl.NewSession(t.Context())
 		require.NoError(t, err)
-		left, err := cl.NewSession(t.Context())
+		other, _ := c.Connect(t)
+		silent, err := other.NewSession(t.Context())
 		require.NoError(t, err)
-		_, err = left.Lock("/kept").Acquire(t.Context())
+		_, err = silent.Lock("/kept").Acquire(t.Context())
 		require.NoError(t, err)
-		require.NoError(t, left.Leave(t.Context()))
+		require.NoError(t, other.Close())
 		for range 100 {
 			grant, err := busy.Lock("/busy").Acquire(t.Context())
 			require.NoError(t, err)
@@ -42,8 +43,7 @@ func TestSessionsSayWhatTheirClientsDo(t *testing.T) {
 		assert.NotEmpty(t, all[0].Address)
 		assert.Less(t, all[0].Heard, 5*time.Second)
 		assert.Greater(t, all[1].Heard, 4*time.Second)
-		assert.True(t, all[1].Left)
-		assert.Equal(t, client.StateAlive, all[1].State, "nobody is expected to send heartbeats")
+		assert.Equal(t, client.StateJeopardy, all[1].State)
 	})
 }
 

@@ -12,12 +12,8 @@ import (
 const (
 	// EventLeadershipBegan: Node, Term.
 	EventLeadershipBegan EventKind = 1
-	// EventSessionOpened: Session, Incarnation, Principal.
+	// EventSessionOpened: Session, Principal.
 	EventSessionOpened EventKind = 2
-	// EventSessionTakenOver: Session, Incarnation.
-	EventSessionTakenOver EventKind = 3
-	// EventSessionLeft: Session, Incarnation.
-	EventSessionLeft EventKind = 4
 	// EventSessionJeopardy: Session.
 	EventSessionJeopardy EventKind = 5
 	// EventSessionAlive: Session.
@@ -64,8 +60,6 @@ const (
 	// EventLeftBehind: Path, Session, Owner, Mode, Token, Reason. The session of a persistent grant
 	// is over, and the grant has no owner any more.
 	EventLeftBehind EventKind = 22
-	// EventTTLChanged: Session, TTL.
-	EventTTLChanged EventKind = 23
 	// EventExtended: Path, Session, Owner, Mode, Token, Until (the new end of the hold).
 	EventExtended EventKind = 27
 	// EventRoutesSet: Path ("/" or a namespace), Session, Principal.
@@ -73,33 +67,30 @@ const (
 )
 
 var eventKindNames = []string{
-	EventLeadershipBegan:  "leadership began",
-	EventSessionOpened:    "session opened",
-	EventSessionTakenOver: "session taken over",
-	EventSessionLeft:      "session left",
-	EventSessionJeopardy:  "session jeopardy",
-	EventSessionAlive:     "session alive",
-	EventSessionExpired:   "session expired",
-	EventSessionEnded:     "session ended",
-	EventSessionGone:      "session gone",
-	EventQueued:           "queued",
-	EventGranted:          "granted",
-	EventReentered:        "reentered",
-	EventLeftOnce:         "left once",
-	EventGrantEnded:       "grant ended",
-	EventWaitEnded:        "wait ended",
-	EventClosed:           "closed",
-	EventReopened:         "reopened",
-	EventConverted:        "converted",
-	EventValueSet:         "value set",
-	EventValueCleared:     "value cleared",
-	EventRulesSet:         "rules set",
-	EventACLSet:           "rights set",
-	EventRevoking:         "revoking",
-	EventLeftBehind:       "left behind",
-	EventTTLChanged:       "ttl changed",
-	EventExtended:         "extended",
-	EventRoutesSet:        "routes set",
+	EventLeadershipBegan: "leadership began",
+	EventSessionOpened:   "session opened",
+	EventSessionJeopardy: "session jeopardy",
+	EventSessionAlive:    "session alive",
+	EventSessionExpired:  "session expired",
+	EventSessionEnded:    "session ended",
+	EventSessionGone:     "session gone",
+	EventQueued:          "queued",
+	EventGranted:         "granted",
+	EventReentered:       "reentered",
+	EventLeftOnce:        "left once",
+	EventGrantEnded:      "grant ended",
+	EventWaitEnded:       "wait ended",
+	EventClosed:          "closed",
+	EventReopened:        "reopened",
+	EventConverted:       "converted",
+	EventValueSet:        "value set",
+	EventValueCleared:    "value cleared",
+	EventRulesSet:        "rules set",
+	EventACLSet:          "rights set",
+	EventRevoking:        "revoking",
+	EventLeftBehind:      "left behind",
+	EventExtended:        "extended",
+	EventRoutesSet:       "routes set",
 }
 
 var endReasonNames = []string{
@@ -246,7 +237,6 @@ func rulesInfo(in *lockstepv1.Rules) (out Rules) {
 // sessionInfo translates *lockstepv1.SessionInfo to SessionInfo.
 func sessionInfo(in *lockstepv1.SessionInfo) (out SessionInfo) {
 	out.Session = SessionID(in.GetSession())
-	out.Incarnation = in.GetIncarnation()
 	out.State = State(in.GetState())
 	out.Ended = in.GetEnded()
 	out.Principal = in.GetPrincipal()
@@ -259,13 +249,11 @@ func sessionInfo(in *lockstepv1.SessionInfo) (out SessionInfo) {
 	out.Waiters = in.GetWaiters()
 	out.Opened = position(in.GetOpened())
 	out.OpenedTime = LogTime(in.GetOpenedNs())
-	out.Left = in.GetLeft()
 	out.Heard = time.Duration(in.GetHeardNs())
 	out.Requests = in.GetRequestsPerSecond()
 	out.Address = in.GetAddress()
 	out.Lease = in.GetLease()
 	out.Ending = in.GetEnding()
-	finishSessionInfo(&out, in)
 	return out
 }
 
@@ -289,7 +277,6 @@ func event(in *lockstepv1.Event) (out Event) {
 	out.Clock = timeOfDay(in.GetClockNs())
 	out.Path = in.GetPath()
 	out.Session = SessionID(in.GetSession())
-	out.Incarnation = in.GetIncarnation()
 	out.Principal = in.GetPrincipal()
 	out.Label = in.GetLabel()
 	out.Owner = OwnerID(in.GetOwner())
@@ -307,7 +294,6 @@ func event(in *lockstepv1.Event) (out Event) {
 	out.Term = in.GetTerm()
 	out.Value = value(in.GetValue())
 	out.Revocation = in.GetRevocation()
-	out.TTL = time.Duration(in.GetTtlNs())
 	out.Age = in.GetAge()
 	out.Revoker = revoker(in.GetRevoker())
 	out.Lease = in.GetLease()

@@ -38,7 +38,7 @@ func (l *link) observeAnswer(c *call, n *conn, f *lockstepv1.NodeFrame) {
 func (s *Session) observeAcknowledged(what traffic.Acknowledged, sent time.Duration, behind bool) {
 	if o := s.client.deps.Observer; o != nil {
 		o.Acknowledged(traffic.Acknowledgement{
-			Session: uint64(s.id), Incarnation: s.incarnation, What: what, Sent: sent,
+			Session: uint64(s.id), What: what, Sent: sent,
 			TTL: s.lifetime.ttl, Grace: s.lifetime.grace, Behind: behind,
 		})
 	}
@@ -48,7 +48,17 @@ func (s *Session) observeAcknowledged(what traffic.Acknowledged, sent time.Durat
 func (s *Session) observeChangeLocked() {
 	if o := s.client.deps.Observer; o != nil {
 		o.SessionChanged(traffic.SessionChange{
-			Session: uint64(s.id), Incarnation: s.incarnation, State: uint8(s.state), TTL: s.lifetime.ttl, Grace: s.lifetime.grace, Cause: s.cause,
+			Session: uint64(s.id), State: uint8(s.state), TTL: s.lifetime.ttl, Grace: s.lifetime.grace, Cause: s.cause,
 		})
+	}
+}
+
+func init() {
+	traffic.CredentialOf = func(session any) traffic.Credential {
+		s := session.(*Session)
+		return traffic.Credential{Session: uint64(s.id), Secret: s.secret, Cluster: string(s.client.origin())}
+	}
+	traffic.Abandon = func(session any) {
+		session.(*Session).over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
 	}
 }

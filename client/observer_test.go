@@ -149,7 +149,6 @@ func TestObserverIsToldWhenAcknowledgedHeartbeatsWereSent(t *testing.T) {
 		assert.Equal(t, begun, opening.Sent)
 		for i, a := range n.acks {
 			assert.Equal(t, session.ID(), SessionID(a.Session))
-			assert.Equal(t, uint32(1), a.Incarnation)
 			assert.Equal(t, 5*time.Second, a.TTL)
 			assert.Equal(t, 2*time.Second, a.Grace)
 			assert.Equal(t, 10*time.Millisecond, n.ackedAt[i]-a.Sent, "the sending, not the answer")
@@ -158,15 +157,6 @@ func TestObserverIsToldWhenAcknowledgedHeartbeatsWereSent(t *testing.T) {
 				assert.Greater(t, a.Sent, n.acks[i-1].Sent)
 			}
 		}
-		// After a take-over, the TTL counts from the request, however late its answer is.
-		heir, m := s.observed(t, "d")
-		begun = m.Now()
-		_, err = heir.TakeOver(t.Context(), session.Credential())
-		require.NoError(t, err)
-		require.NotEmpty(t, m.acks)
-		assert.Equal(t, traffic.AcknowledgedTakeOver, m.acks[0].What)
-		assert.Equal(t, begun, m.acks[0].Sent)
-		assert.Equal(t, uint32(2), m.acks[0].Incarnation)
 	})
 }
 

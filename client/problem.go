@@ -113,7 +113,6 @@ var refusals = map[lockstepv1.Reason]struct {
 }{
 	lockstepv1.Reason_REASON_SESSION_UNKNOWN:    {ErrSessionExpired, ""},
 	lockstepv1.Reason_REASON_SESSION_EXPIRED:    {ErrSessionExpired, ""},
-	lockstepv1.Reason_REASON_SESSION_SUPERSEDED: {ErrSessionExpired, ReasonTakenOver},
 	lockstepv1.Reason_REASON_NOT_YOURS:          {ErrNotPermitted, ""},
 	lockstepv1.Reason_REASON_FORBIDDEN:          {ErrNotPermitted, ReasonForbidden},
 	lockstepv1.Reason_REASON_LOCKOUT:            {ErrInvalid, ReasonLockout},
@@ -137,10 +136,8 @@ var refusals = map[lockstepv1.Reason]struct {
 	lockstepv1.Reason_REASON_SEQUENCE_REUSED:    {ErrInvalid, ""},
 	lockstepv1.Reason_REASON_SEQUENCE_WINDOW:    {ErrInvalid, ""},
 	lockstepv1.Reason_REASON_STALE_TERM:         {ErrInvalid, ""},
-	lockstepv1.Reason_REASON_TTL_CHANGED:        {ErrInvalid, ""},
 	lockstepv1.Reason_REASON_UNSPECIFIED:        {ErrInvalid, ""},
 	lockstepv1.Reason_REASON_RESOURCE_EXHAUSTED: {ErrUnavailable, ReasonLimit},
-	lockstepv1.Reason_REASON_TAKEOVER_WAIT:      {ErrUnavailable, ""},
 	lockstepv1.Reason_REASON_LEASE_UNKNOWN:      {ErrLost, ReasonNotHeld},
 	lockstepv1.Reason_REASON_LEASE_ENDED:        {ErrLost, ReasonNotHeld},
 	lockstepv1.Reason_REASON_TIMED_OUT:          {ErrTimeout, ""},
@@ -179,7 +176,7 @@ func refused(op, path string, r *lockstepv1.Refusal) *Error {
 func sessionOver(r *lockstepv1.Refusal) bool {
 	reason := r.GetReason()
 	return reason == lockstepv1.Reason_REASON_SESSION_UNKNOWN || reason == lockstepv1.Reason_REASON_SESSION_EXPIRED ||
-		reason == lockstepv1.Reason_REASON_SESSION_SUPERSEDED || reason == lockstepv1.Reason_REASON_NOT_YOURS
+		reason == lockstepv1.Reason_REASON_NOT_YOURS
 }
 
 // unexpected returns the error for an answer that does not match the request.

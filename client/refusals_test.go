@@ -17,7 +17,7 @@ import (
 func TestEveryRefusalIsATypedError(t *testing.T) {
 	names := map[error]string{
 		ErrSessionExpired: "ErrSessionExpired", Reason(""): "",
-		ReasonTakenOver: "ReasonTakenOver", ErrNotPermitted: "ErrNotPermitted", ErrHeld: "ErrHeld",
+		ErrNotPermitted: "ErrNotPermitted", ErrHeld: "ErrHeld",
 		ReasonNotHeld: "ReasonNotHeld", ReasonRevoked: "ReasonRevoked",
 		ReasonConversion: "ReasonConversion", ReasonUpgradeConflict: "ReasonUpgradeConflict",
 		ReasonValueChanged: "ReasonValueChanged", ReasonNotExclusive: "ReasonNotExclusive",

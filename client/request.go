@@ -138,7 +138,7 @@ func (r *request) issueLocked() {
 	r.sequence, s.window.open[sequence] = sequence, r
 	seen := point.Point(s.feed.seen)
 	r.seen.Index, r.seen.N = seen.Index(), seen.N()
-	r.header.Session, r.header.Incarnation = uint64(s.id), s.incarnation
+	r.header.Session = uint64(s.id)
 	r.header.Sequence, r.header.AcknowledgedThrough = sequence, s.window.acked
 	r.header.SeenThrough = &r.seen
 	s.link.submit(&r.call)
@@ -201,20 +201,13 @@ func (r *request) refusedLocked(m *lockstepv1.Refusal) {
 		s.endLocked(refusal)
 	case r.abandoned && r.asksForLock() && refusal.Reason != ReasonNotHeld:
 		r.decideLocked(decision{err: r.withdrawn()})
-	case m.GetReason() == lockstepv1.Reason_REASON_TAKEOVER_WAIT && !r.abandoned:
-		if r.frame.GetConvert() != nil {
-			probe.Reached(probe.ClientConvertUnderTakeoverWait)
-		} else if r.frame.GetRelease() != nil {
-			probe.Reached(probe.ClientReleaseUnderTakeoverWait)
-		}
-		r.reissueLocked(refusal.RetryAfter)
 	default:
 		r.decideLocked(decision{err: refusal})
 	}
 }
 
 // grantEventLocked handles a grant or a conversion after a wait. The locks of one request are granted in the order of their
-// paths, with consecutive tokens. r is nil if an earlier process made the request.
+// paths, with consecutive tokens. r is nil if the request has already failed.
 func (r *request) grantEventLocked(e *lockstepv1.Event) {
 	if r == nil {
 		return
@@ -227,7 +220,7 @@ func (r *request) grantEventLocked(e *lockstepv1.Event) {
 // woundedDetail explains the error of a wait that was wounded.
 const woundedDetail = "an older owner needs the lock, and takes precedence in this namespace: try again"
 
-// waitEndedLocked handles a wait that ended without a grant. r is nil if an earlier process made the request.
+// waitEndedLocked handles a wait that ended without a grant. r is nil if the request has already failed.
 func (r *request) waitEndedLocked(reason EndReason) {
 	if r == nil {
 		return

@@ -123,7 +123,7 @@ func (s *echoStream) answer() *lockstepv1.NodeFrame {
 	switch r := s.request.GetBody().(type) {
 	case *lockstepv1.ClientFrame_OpenSession:
 		f.Body = &lockstepv1.NodeFrame_SessionOpened{SessionOpened: &lockstepv1.SessionOpened{
-			Session: s.index, Incarnation: 1, TtlNs: r.OpenSession.GetTtlNs(), GraceNs: r.OpenSession.GetGraceNs(), Position: at,
+			Session: s.index, TtlNs: r.OpenSession.GetTtlNs(), GraceNs: r.OpenSession.GetGraceNs(), Position: at,
 		}}
 	case *lockstepv1.ClientFrame_Acquire:
 		f.Session, f.Sequence = r.Acquire.GetHeader().GetSession(), r.Acquire.GetHeader().GetSequence()

@@ -115,15 +115,19 @@ func TestLockIsAcquiredAnewAfterItWasRevoked(t *testing.T) {
 				}
 				return false
 			}
-			// A wait as after a take-over: the service learns late that the grant was given up.
-			s.sessions[uint64(g.Session().ID())].takeoverWait = mono.Now().Add(2 * time.Second)
+			// The service learns late that the grant was given up.
+			s.intercept = func(f *lockstepv1.ClientFrame) bool { return f.GetRevocationSeen() != nil }
 		})
 		s.revocation("/a", g.Token())
 		synctest.Wait()
 		require.False(t, g.Held())
 		again := inBackground(t.Context(), lock)
 		pass(time.Second)
-		require.Positive(t, refusals)
+		s.with(func() {
+			assert.Positive(t, refusals)
+			s.intercept = nil
+		})
+		s.net.CutConnections("a", "n1") // the client resends the dropped request
 		r := <-again
 		require.NoError(t, r.err)
 		assert.Greater(t, r.grant.Token(), g.Token())

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -20,9 +19,6 @@ type Session struct {
 	id     SessionID
 	epoch  uint64
 	secret []byte
-	// incarnation is the number of this process's use of the session. When another process takes
-	// the session over, the number in the log rises, which ends this Session.
-	incarnation uint32
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -42,7 +38,7 @@ type Session struct {
 	state State
 	// cause is why the session is over, nil while it is not.
 	cause error
-	// ending is set by End and Leave. Nothing is valid from then on.
+	// ending is set by End. Nothing is valid from then on.
 	ending bool
 
 	lifetime lifetime
@@ -55,17 +51,6 @@ type Session struct {
 	listeners listeners
 	// changed is closed by wakeLocked. It is nil while nobody waits.
 	changed chan struct{}
-}
-
-// Credential lets another process take a session over. Anybody who has it and a certificate of the
-// same principal controls the session, so keep it secret.
-type Credential struct {
-	Epoch       uint64    `json:"epoch"`
-	Session     SessionID `json:"session"`
-	Incarnation uint32    `json:"incarnation"`
-	Secret      []byte    `json:"secret"`
-	// Cluster is empty without a federation.
-	Cluster string `json:"cluster,omitempty"`
 }
 
 // SessionEvent is a change of a session's state.
@@ -81,19 +66,11 @@ type SessionEvent struct {
 func (s *Session) ID() SessionID { return s.id }
 
 // TTL returns how long after the last heartbeat the service releases the session's locks.
-func (s *Session) TTL() time.Duration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.lifetime.ttl
-}
+func (s *Session) TTL() time.Duration { return s.lifetime.ttl }
 
 // Grace returns the grace period: the last part of the TTL, in which the session is no longer valid
 // but can be recovered.
-func (s *Session) Grace() time.Duration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.lifetime.grace
-}
+func (s *Session) Grace() time.Duration { return s.lifetime.grace }
 
 // State returns StateAlive while the session is valid, StateJeopardy while it is not valid but may
 // be recovered, and StateExpired once it is over for this client.
@@ -143,15 +120,7 @@ func (s *Session) Events() <-chan SessionEvent {
 	return events
 }
 
-// Credential returns what another process needs to take the session over.
-func (s *Session) Credential() Credential {
-	return Credential{
-		Epoch: s.epoch, Session: s.id, Incarnation: s.incarnation, Secret: slices.Clone(s.secret), Cluster: string(s.client.origin()),
-	}
-}
-
-// Grants returns the unreleased acquisitions, ordered by token. After a take-over they include
-// those of earlier processes.
+// Grants returns the unreleased acquisitions, ordered by token.
 func (s *Session) Grants() []*Grant {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -341,10 +310,6 @@ func (s *Session) endLocked(why *Error) {
 	for _, r := range requests {
 		r.failLocked(why)
 	}
-}
-
-func errTakenOver() *Error {
-	return &Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonTakenOver}
 }
 
 // sessionError returns the error of an operation whose session is over.

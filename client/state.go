@@ -8,12 +8,8 @@ import (
 	"lockstep/internal/probe"
 )
 
-// fetch fetches the state of a session that was bound or taken over. The state stands for all events before it.
-type fetch struct {
-	call
-	// stuck is why no state has arrived within the RequestTimeout, or nil. Guarded by Session.mu.
-	stuck *Error
-}
+// fetch fetches the state of a session that was bound. The state stands for all events before it.
+type fetch struct{ call }
 
 // fetchLocked fetches the state. An earlier fetch is of no use, because there may be a gap behind its answer.
 func (f *feed) fetchLocked() {
@@ -31,15 +27,7 @@ func (f *feed) fetchLocked() {
 }
 
 // overdue implements handler. Without the state nothing becomes valid, so the fetch continues as long as the session lives.
-func (q *fetch) overdue(*call) bool {
-	_, problem := q.outcome()
-	s := q.session
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	q.stuck = unavailable(problem)
-	s.wakeLocked()
-	return false
-}
+func (q *fetch) overdue(*call) bool { return false }
 
 // answered implements handler.
 func (q *fetch) answered(_ *call, answer *lockstepv1.NodeFrame, err error) {
@@ -54,8 +42,6 @@ func (q *fetch) answered(_ *call, answer *lockstepv1.NodeFrame, err error) {
 	case state == nil:
 		s.client.log.Error("a session's state could not be fetched", "session", s.id, "why", err)
 		s.client.mono().AfterFunc(s.client.cfg.BackoffMax, q.repeat)
-	case state.GetSession().GetIncarnation() > s.incarnation:
-		s.endLocked(errTakenOver())
 	case state.GetSession().GetState() == lockstepv1.SessionStateKind_SESSION_STATE_KIND_EXPIRED:
 		s.endLocked(s.endedErrorLocked())
 	default:
@@ -74,8 +60,6 @@ func (q *fetch) repeat() {
 	defer s.mu.Unlock()
 	if s.cause == nil && s.feed.fetch == q {
 		s.feed.fetchLocked()
-		s.feed.fetch.stuck = &Error{Err: ErrUnavailable, Detail: "the node refused to send the state of the session"}
-		s.wakeLocked()
 	}
 }
 
@@ -120,17 +104,5 @@ func (f *feed) settleRequestsLocked(state *lockstepv1.SessionState, from *conn) 
 			probe.Reached(probe.ClientFoundItsGrantByAsking)
 			r.decideLocked(decision{token: Token(o.GetToken())})
 		}
-	}
-	for _, w := range state.GetWaiters() {
-		if s.window.open[w.GetSequence()] != nil {
-			continue
-		}
-		// The process that had the session before began this wait.
-		s.client.reserveOwner(OwnerID(w.GetOwner()))
-		f.withdrawing++
-		s.newCancel("take over", w.GetPath(), w.GetSequence(), func(decision) {
-			f.withdrawing--
-			s.wakeLocked()
-		}).issueLocked()
 	}
 }

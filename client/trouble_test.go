@@ -259,8 +259,6 @@ func TestNonsenseAnswers(t *testing.T) {
 		for _, err := range c.Home().ListSessions(t.Context()).All() {
 			require.ErrorIs(t, err, ReasonVersion)
 		}
-		_, err = c.TakeOver(t.Context(), session.Credential())
-		require.ErrorIs(t, err, ReasonVersion)
 	})
 }
 

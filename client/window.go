@@ -22,10 +22,7 @@ type window struct {
 	open map[uint64]*request
 }
 
-// newWindow returns a window that continues after the sequences of earlier incarnations.
-func newWindow(used uint64) window {
-	return window{acked: used, last: used, open: make(map[uint64]*request)}
-}
+func newWindow() window { return window{open: make(map[uint64]*request)} }
 
 // take returns a sequence for a request. It returns false if that would be maxOutstanding or more
 // after the oldest unanswered one.

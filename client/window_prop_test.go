@@ -13,7 +13,7 @@ import (
 func TestProp_WindowAgreesWithSet(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		used := rapid.Uint64Range(0, 1<<40).Draw(t, "used")
-		w := newWindow(used)
+		w := window{acked: used, last: used}
 		last, open := used, map[uint64]bool{}
 		acked := func() uint64 {
 			oldest := last + 1
@@ -43,7 +43,7 @@ func TestProp_WindowAgreesWithSet(t *testing.T) {
 }
 
 func TestWindowFillsAndDrains(t *testing.T) {
-	w := newWindow(0)
+	w := newWindow()
 	for want := uint64(1); want <= maxOutstanding; want++ {
 		got, ok := w.take()
 		require.True(t, ok)

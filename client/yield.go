@@ -41,7 +41,7 @@ func (h *held) revokingLocked(number uint64) {
 	}
 	var asked []*Grant
 	for _, g := range h.handles {
-		if h.endCause == nil && g.lock != nil && g.lock.options.yield.do != nil {
+		if h.endCause == nil && g.lock.options.yield.do != nil {
 			asked = append(asked, g)
 		}
 	}

@@ -113,7 +113,7 @@ func (r *raid) send(f *lockstepv1.ClientFrame) error {
 
 func (r *raid) header() *lockstepv1.RequestHeader {
 	r.sequence++
-	h := &lockstepv1.RequestHeader{Session: r.session, Incarnation: 1, Sequence: r.sequence}
+	h := &lockstepv1.RequestHeader{Session: r.session, Sequence: r.sequence}
 	if r.acknowledges {
 		h.AcknowledgedThrough = r.sequence - 1
 	}

@@ -73,10 +73,11 @@ func BenchmarkMillionLocks(b *testing.B) {
 	}
 }
 
-// hold acquires n locks in sessions that last for a day, and leaves them, so that this process has no work with them.
+// hold acquires n locks in sessions that last for a day, and closes their client, so that this process has no work with them.
 func hold(b *testing.B, c *harness.Cluster, n int) {
 	b.Helper()
 	cl := c.Client(b)
+	defer cl.Close()
 	const most = 100_000 // locks of one session
 	for first := 0; first < n; first += most {
 		session, err := cl.NewSession(b.Context(), client.WithTTL(24*time.Hour))
@@ -103,7 +104,6 @@ func hold(b *testing.B, c *harness.Cluster, n int) {
 			})
 		}
 		require.NoError(b, acquiring.Wait())
-		require.NoError(b, session.Leave(b.Context()))
 	}
 }
 

@@ -148,7 +148,7 @@ func (e *Engine) forbidden(s *session, c Command) Result {
 		if verb == 0 {
 			return nil
 		}
-	case *Cancel, *RevocationSeen, *Shorten, *Leave, *EndSession:
+	case *Cancel, *RevocationSeen, *EndSession:
 		return nil
 	default:
 		bug("command %T is not a request", c)

@@ -17,7 +17,7 @@ func TestReviewOfRightsTakesSeveralEntries(t *testing.T) {
 	sequence := map[SessionID]uint64{}
 	header := func(id SessionID) Request {
 		sequence[id]++
-		return Request{Session: id, Incarnation: 1, Sequence: sequence[id], AckedThrough: sequence[id] - 1}
+		return Request{Session: id, Sequence: sequence[id], AckedThrough: sequence[id] - 1}
 	}
 	apply := func(c Command) Outcome {
 		out := e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: e.Time() + 1, Commands: []Command{c}}})
@@ -61,7 +61,7 @@ func TestCertificatesOfNodesCanBeRevoked(t *testing.T) {
 	apply(&BecomeLeader{Node: "n1", Term: 1})
 	apply(&OpenSession{SecretHash: [32]byte{1}, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "ops"})
 	require.IsType(t, &Done{}, apply(&SetACL{
-		Request: Request{Session: 1, Incarnation: 1, Sequence: 1},
+		Request: Request{Session: 1, Sequence: 1},
 		List:    rights.List{Revoked: []rights.Revoked{{Principal: "node/n2", Before: 7}}},
 	}))
 }

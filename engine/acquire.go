@@ -21,7 +21,7 @@ func (e *Engine) acquire(s *session, c *Acquire) Result {
 	}
 	w := &e.newcomer
 	*w = waiter{
-		session: s.id, incarnation: s.incarnation, owner: c.Owner, sequence: c.Sequence, hold: c.Hold, delay: c.Delay,
+		session: s.id, owner: c.Owner, sequence: c.Sequence, hold: c.Hold, delay: c.Delay,
 		persistent: c.Persistent, priority: c.Priority, requested: c.appendRequested(w.requested[:0]), places: w.places, source: c.Source,
 	}
 	for i := range w.requested {

@@ -3,7 +3,7 @@ package engine
 import "fmt"
 
 // batchVersion is the first byte of every batch. Any change of the format needs a new number.
-const batchVersion = 4
+const batchVersion = 5
 
 // Lengths of the shortest encodings. They allow refusing a count before memory is allocated for it.
 const (
@@ -64,7 +64,7 @@ func DecodeBatch(data []byte) (Batch, error) {
 
 func (x codec) command(c Command) codec {
 	if r := c.header(); r != nil {
-		x = x.session(&r.Session).uint32(&r.Incarnation).uint(&r.Sequence).uint(&r.AckedThrough)
+		x = x.session(&r.Session).uint(&r.Sequence).uint(&r.AckedThrough)
 		x = x.uint(&r.SeenThrough.Index).uint32(&r.SeenThrough.N)
 	}
 	return x.body(c)

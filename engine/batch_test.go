@@ -16,7 +16,7 @@ import (
 
 // everyCommand returns one command of each kind, with every field set.
 func everyCommand() []Command {
-	r := Request{Session: 1 << 40, Incarnation: 7, Sequence: 300, AckedThrough: 200, SeenThrough: Position{Index: 1 << 33, N: 129}}
+	r := Request{Session: 1 << 40, Sequence: 300, AckedThrough: 200, SeenThrough: Position{Index: 1 << 33, N: 129}}
 	return []Command{
 		&BecomeLeader{Node: "n1", Term: 3},
 		&Tick{Term: 3},
@@ -24,8 +24,6 @@ func everyCommand() []Command {
 		&OpenSession{SecretHash: [32]byte{3}, TTL: MaxTTL, Grace: time.Hour, Principal: "p", Outers: []Outer{
 			{Session: 7, Owner: 1}, {Session: 1 << 40, Owner: 9},
 		}},
-		&TakeOver{Session: 5, SecretHash: [32]byte{3}, Principal: "p", Nonce: 1 << 63},
-		&Leave{r},
 		&EndSession{r},
 		&Silent{Term: 3, Session: 4, Observed: time.Second},
 		&Alive{Term: 3, Session: 4},
@@ -45,8 +43,6 @@ func everyCommand() []Command {
 		&Revoke{Request: r, Path: "/a/b", Token: 1 << 50, Now: true},
 		&Revoke{Request: r, Path: "/a/b", Token: 7, Reason: "the deployment is stuck"},
 		&RevocationSeen{Request: r, Number: 1 << 50},
-		&Lengthen{Term: 3, Session: 4, TTL: time.Minute, Grace: 24 * time.Second},
-		&Shorten{Request: r, TTL: 10 * time.Second, Grace: 4 * time.Second, Version: 1 << 50},
 		&SetACL{Request: r, Version: 1 << 50, AllowLockout: true, List: rights.List{
 			Rules:   []rights.Rule{{Principal: "o*", Path: "/", Verbs: rights.Admin}},
 			Quotas:  []rights.Quota{{Principal: "*", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 500}},
@@ -104,10 +100,10 @@ func TestBatchFormatIsPinned(t *testing.T) {
 	data := AppendBatch(nil, Batch{Time: 1000, Commands: []Command{
 		&Tick{Term: 2},
 		&Acquire{
-			Request: Request{Session: 1, Incarnation: 1, Sequence: 2, AckedThrough: 1}, Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever,
+			Request: Request{Session: 1, Sequence: 2, AckedThrough: 1}, Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever,
 		},
 	}})
-	assert.Equal(t, "\x04\xe8\x07\x02\x02\x02\x0a\x01\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
+	assert.Equal(t, "\x05\xe8\x07\x02\x02\x02\x0a\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
 }
 
 func TestCommandFormatsArePinned(t *testing.T) {
@@ -116,43 +112,39 @@ func TestCommandFormatsArePinned(t *testing.T) {
 		"0203",
 		"0301020000000000000000000000000000000000000000000000000000000000098090dfc04a80a0d9e61d017002c3bc00",
 		"0303000000000000000000000000000000000000000000000000000000000000008080f89492a5278080c58bc6d10101700002070180808080802009",
-		"04050300000000000000000000000000000000000000000000000000000000000000017080808080808080808001",
-		"0580808080802007ac02c80180808080208101",
-		"0680808080802007ac02c80180808080208101",
+		"06808080808020ac02c80180808080208101",
 		"07030480a8d6b907",
 		"080304",
 		"090304",
-		"0a80808080802007ac02c8018080808020810102042f612f6203018080c58bc6d10180e0ba84bf0300",
-		"0a80808080802007ac02c8018080808020810102042f612f620580e0ba84bf03000000",
-		"0a80808080802007ac02c8018080808020810102042f612f62060000000100028080400702042f612f63030000022f64060103",
-		"1480808080802007ac02c80180808080208101022f6102030380e0ba84bf03808080808080808010",
-		"0b80808080802007ac02c8018080808020810102042f612f628080808080808002",
-		"0c80808080802007ac02c80180808080208101ab02",
-		"0d80808080802007ac02c8018080808020810102042f612f6280808080808080020480e0ba84bf03",
-		"0e80808080802007ac02c80180808080208101042f612f6280808080808080020300ff7601808080808080800101",
-		"0a80808080802007ac02c8018080808020810102042f612f6205000000010100000000",
-		"1080808080802007ac02c80180808080208101042f612f6280808080808080020100",
-		"1080808080802007ac02c80180808080208101042f612f62070017746865206465706c6f796d656e7420697320737475636b",
-		"1180808080802007ac02c801808080802081018080808080808002",
-		"12030480e0ba84bf0380c097e8b201",
-		"1380808080802007ac02c801808080802081018090dfc04a80a0d9e61d8080808080808002",
-		"1580808080802007ac02c801808080802081010001026f2a012f1001012a0001020304f40300020170008080808020017102316600808080808080800201",
+		"0a808080808020ac02c8018080808020810102042f612f6203018080c58bc6d10180e0ba84bf0300",
+		"0a808080808020ac02c8018080808020810102042f612f620580e0ba84bf03000000",
+		"0a808080808020ac02c8018080808020810102042f612f62060000000100028080400702042f612f63030000022f64060103",
+		"14808080808020ac02c80180808080208101022f6102030380e0ba84bf03808080808080808010",
+		"0b808080808020ac02c8018080808020810102042f612f628080808080808002",
+		"0c808080808020ac02c80180808080208101ab02",
+		"0d808080808020ac02c8018080808020810102042f612f6280808080808080020480e0ba84bf03",
+		"0e808080808020ac02c80180808080208101042f612f6280808080808080020300ff7601808080808080800101",
+		"0a808080808020ac02c8018080808020810102042f612f6205000000010100000000",
+		"10808080808020ac02c80180808080208101042f612f6280808080808080020100",
+		"10808080808020ac02c80180808080208101042f612f62070017746865206465706c6f796d656e7420697320737475636b",
+		"11808080808020ac02c801808080802081018080808080808002",
+		"15808080808020ac02c801808080802081010001026f2a012f1001012a0001020304f40300020170008080808020017102316600808080808080800201",
 		"1804000000000000000000000000000000000000000000000000000000000000000170016c022f6205000001022f61030000010780e0ba84bf030201760109",
 		"1805000000000000000000000000000000000000000000000000000000000000000000022f700602030000000000000000",
 		"1905000000000000000000000000000000000000000000000000000000000000000170022f700380e0ba84bf0380808080808080808001",
 		"1a05000000000000000000000000000000000000000000000000000000000000000170022f7003",
 		"160301",
-		"1580808080802007ac02c80180808080208101000001012a0000000000f403ac02000000",
-		"1780808080802007ac02c8018080808020810102042f612f62808080808080800280e0ba84bf03",
+		"15808080808020ac02c80180808080208101000001012a0000000000f403ac02000000",
+		"17808080808020ac02c8018080808020810102042f612f62808080808080800280e0ba84bf03",
 		"1b06000000000000000000000000000000000000000000000000000000000000000170016c02022f6103080001017680e0ba84bf0301022f620000010000000001",
 		"1c01660161",
-		"1d80808080802007ac02c8018080808020810101660161",
-		"1e80808080802007ac02c801808080802081010166010161020304010168",
-		"1f80808080802007ac02c801808080802081010166016100090101610000000001012f000001610501",
-		"2080808080802007ac02c80180808080208101022f61",
-		"2180808080802007ac02c80180808080208101022f61100801620502",
-		"2280808080802007ac02c801808080802081010506",
-		"2380808080802007ac02c80180808080208101022f6100000501022f610176040170",
+		"1d808080808020ac02c8018080808020810101660161",
+		"1e808080808020ac02c801808080802081010166010161020304010168",
+		"1f808080808020ac02c801808080802081010166016100090101610000000001012f000001610501",
+		"20808080808020ac02c80180808080208101022f61",
+		"21808080808020ac02c80180808080208101022f61100801620502",
+		"22808080808020ac02c801808080802081010506",
+		"23808080808020ac02c80180808080208101022f6100000501022f610176040170",
 	}
 	for i, c := range everyCommand() {
 		head, data := AppendBatch(nil, Batch{}), AppendBatch(nil, Batch{Commands: []Command{c}})
@@ -172,18 +164,18 @@ func TestDecodeBatchRefusesDamage(t *testing.T) {
 		want error
 	}{
 		{"nothing", "", ErrCorrupt},
-		{"newer version", "\x05\x00\x00", ErrVersion},
-		{"obsolete version", "\x02\x00\x01\x02\x01", ErrObsolete},
-		{"newer command", "\x04\x00\x01\x63\x00", ErrVersion},
-		{"bytes after the end", "\x04\x00\x00\x00", ErrCorrupt},
-		{"long form of a number", "\x04\x80\x00\x00", ErrCorrupt},
-		{"overflowing number", "\x04" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
-		{"time beyond the end of time", "\x04\x81\x80\x80\x80\x80\x80\x80\x80\x40\x00", ErrCorrupt},
-		{"more commands than bytes", "\x04\x00\xff\xff\xff\xff\x0f", ErrCorrupt},
-		{"text longer than the bytes", "\x04\x00\x01\x01\x01\xff\xff\xff\x0fn", ErrCorrupt},
-		{"hash cut short", "\x04\x00\x01\x03\x01\x02", ErrCorrupt},
-		{"too many commands", "\x04\x00\x81\x20" + strings.Repeat("\x02\x01", MaxBatchCommands+1), ErrCorrupt},
-		{"incarnation of more than 32 bits", "\x04\x00\x01\x05\x01\x80\x80\x80\x80\x10\x01\x00\x00\x00", ErrCorrupt},
+		{"newer version", "\x06\x00\x00", ErrVersion},
+		{"obsolete version", "\x04\x00\x01\x02\x01", ErrObsolete},
+		{"newer command", "\x05\x00\x01\x63\x00", ErrVersion},
+		{"bytes after the end", "\x05\x00\x00\x00", ErrCorrupt},
+		{"long form of a number", "\x05\x80\x00\x00", ErrCorrupt},
+		{"overflowing number", "\x05" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
+		{"time beyond the end of time", "\x05\x81\x80\x80\x80\x80\x80\x80\x80\x40\x00", ErrCorrupt},
+		{"more commands than bytes", "\x05\x00\xff\xff\xff\xff\x0f", ErrCorrupt},
+		{"text longer than the bytes", "\x05\x00\x01\x01\x01\xff\xff\xff\x0fn", ErrCorrupt},
+		{"hash cut short", "\x05\x00\x01\x03\x01\x02", ErrCorrupt},
+		{"too many commands", "\x05\x00\x81\x20" + strings.Repeat("\x02\x01", MaxBatchCommands+1), ErrCorrupt},
+		{"event number of more than 32 bits", "\x05\x00\x01\x06\x01\x01\x00\x00\x80\x80\x80\x80\x10", ErrCorrupt},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := DecodeBatch([]byte(c.data))
@@ -235,9 +227,9 @@ func FuzzPoison(f *testing.F) {
 		&BecomeLeader{Node: "n", Term: 1},
 		&OpenSession{SecretHash: [32]byte{1}, TTL: 10 * time.Second, Grace: 4 * time.Second},
 		&OpenSession{SecretHash: [32]byte{2}, TTL: 3 * time.Second, Grace: time.Second},
-		&Acquire{Request: Request{Session: 1, Incarnation: 1, Sequence: 1}, Owner: 1, Path: "/a", Mode: Exclusive, Delay: time.Second},
-		&Acquire{Request: Request{Session: 2, Incarnation: 1, Sequence: 1}, Owner: 1, Path: "/a", Mode: Shared, Wait: WaitForever},
-		&Acquire{Request: Request{Session: 2, Incarnation: 1, Sequence: 2}, Owner: 1, Path: "/b", Mode: Shared, Hold: time.Second},
+		&Acquire{Request: Request{Session: 1, Sequence: 1}, Owner: 1, Path: "/a", Mode: Exclusive, Delay: time.Second},
+		&Acquire{Request: Request{Session: 2, Sequence: 1}, Owner: 1, Path: "/a", Mode: Shared, Wait: WaitForever},
+		&Acquire{Request: Request{Session: 2, Sequence: 2}, Owner: 1, Path: "/b", Mode: Shared, Hold: time.Second},
 	}
 	f.Add(AppendBatch(nil, Batch{Time: 1000, Commands: everyCommand()}), uint16(3))
 	f.Add(AppendBatch(nil, Batch{Time: 1, Commands: append(leaseCommands(), leaseCommands()...)}), uint16(0))
@@ -245,33 +237,30 @@ func FuzzPoison(f *testing.F) {
 	f.Add(AppendBatch(nil, Batch{Time: 1, Commands: append(keyCommands(2), keyCommands(2)...)}), uint16(0))
 	f.Add(AppendBatch(nil, Batch{Time: MaxLogTime, Commands: keyCommands(2)}), uint16(2))
 	f.Add(AppendBatch(nil, Batch{Time: MaxLogTime, Commands: []Command{
-		&Release{Request: Request{Session: 1, Incarnation: 1, Sequence: 2}, Owner: 1, Path: "/a", Token: 1},
-		&TakeOver{Session: 2, SecretHash: [32]byte{2}, Nonce: 1},
+		&Release{Request: Request{Session: 1, Sequence: 2}, Owner: 1, Path: "/a", Token: 1},
 		&ExpireSession{Term: 1, Session: 2},
-		&EndSession{Request{Session: 1, Incarnation: 1, Sequence: 3}},
-		&Cancel{Request: Request{Session: 2, Incarnation: 1, Sequence: 3}, Target: 1},
+		&EndSession{Request{Session: 1, Sequence: 3}},
+		&Cancel{Request: Request{Session: 2, Sequence: 3}, Target: 1},
 	}}), uint16(1))
 	f.Add(AppendBatch(nil, Batch{Time: 1, Commands: []Command{
-		&Acquire{Request: Request{Session: 1, Incarnation: 1, Sequence: 2}, Owner: 1, Path: "/b", Mode: Shared},
-		&Convert{Request: Request{Session: 1, Incarnation: 1, Sequence: 3}, Owner: 1, Path: "/b", Token: 3, Mode: Exclusive, Wait: WaitForever},
-		&Convert{Request: Request{Session: 2, Incarnation: 1, Sequence: 3}, Owner: 1, Path: "/b", Token: 2, Mode: IntentShared},
-		&Release{Request: Request{Session: 1, Incarnation: 1, Sequence: 4}, Owner: 1, Path: "/b", Token: 3},
+		&Acquire{Request: Request{Session: 1, Sequence: 2}, Owner: 1, Path: "/b", Mode: Shared},
+		&Convert{Request: Request{Session: 1, Sequence: 3}, Owner: 1, Path: "/b", Token: 3, Mode: Exclusive, Wait: WaitForever},
+		&Convert{Request: Request{Session: 2, Sequence: 3}, Owner: 1, Path: "/b", Token: 2, Mode: IntentShared},
+		&Release{Request: Request{Session: 1, Sequence: 4}, Owner: 1, Path: "/b", Token: 3},
 	}}), uint16(1))
 	f.Add(AppendBatch(nil, Batch{Time: 1, Commands: []Command{
-		&SetValue{Request: Request{Session: 2, Incarnation: 1, Sequence: 3}, Path: "/a", Token: 1, Data: "v", GoesWithGrant: true},
-		&SetValue{Request: Request{Session: 1, Incarnation: 1, Sequence: 2}, Path: "/c", Data: "v"},
-		&SetValue{Request: Request{Session: 1, Incarnation: 1, Sequence: 3}, Path: "/c", Checked: true, Version: 4},
-		&Release{Request: Request{Session: 1, Incarnation: 1, Sequence: 4}, Owner: 1, Path: "/a", Token: 1},
+		&SetValue{Request: Request{Session: 2, Sequence: 3}, Path: "/a", Token: 1, Data: "v", GoesWithGrant: true},
+		&SetValue{Request: Request{Session: 1, Sequence: 2}, Path: "/c", Data: "v"},
+		&SetValue{Request: Request{Session: 1, Sequence: 3}, Path: "/c", Checked: true, Version: 4},
+		&Release{Request: Request{Session: 1, Sequence: 4}, Owner: 1, Path: "/a", Token: 1},
 	}}), uint16(1))
 	f.Add(AppendBatch(nil, Batch{Time: 1, Commands: []Command{
-		&Acquire{Request: Request{Session: 1, Incarnation: 1, Sequence: 2}, Owner: 1, Path: "/c", Mode: Exclusive, Persistent: true},
-		&Revoke{Request: Request{Session: 2, Incarnation: 1, Sequence: 3}, Path: "/a", Token: 1},
-		&RevocationSeen{Request: Request{Session: 1, Incarnation: 1, Sequence: 3}, Number: 1},
-		&Lengthen{Term: 1, Session: 1, TTL: time.Minute, Grace: time.Second * 24},
-		&Shorten{Request: Request{Session: 1, Incarnation: 1, Sequence: 4}, TTL: 3 * time.Second, Grace: time.Second, Version: 1},
+		&Acquire{Request: Request{Session: 1, Sequence: 2}, Owner: 1, Path: "/c", Mode: Exclusive, Persistent: true},
+		&Revoke{Request: Request{Session: 2, Sequence: 3}, Path: "/a", Token: 1},
+		&RevocationSeen{Request: Request{Session: 1, Sequence: 3}, Number: 1},
 		&ExpireSession{Term: 1, Session: 1},
-		&Revoke{Request: Request{Session: 2, Incarnation: 1, Sequence: 4}, Path: "/c", Token: 3},
-		&Revoke{Request: Request{Session: 2, Incarnation: 1, Sequence: 5}, Path: "/b", Token: 2, Now: true},
+		&Revoke{Request: Request{Session: 2, Sequence: 4}, Path: "/c", Token: 3},
+		&Revoke{Request: Request{Session: 2, Sequence: 5}, Path: "/b", Token: 2, Now: true},
 	}}), uint16(1))
 	f.Fuzz(func(t *testing.T, data []byte, cut uint16) {
 		batch, err := DecodeBatch(data)

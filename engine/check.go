@@ -28,12 +28,6 @@ func (c *BecomeLeader) check() string {
 	return firstOf(checkText("node", c.Node, MaxNodeBytes), checkSome("node", len(c.Node) > 0), checkSome("term", c.Term > 0))
 }
 
-func (c *TakeOver) check() string {
-	return firstOf(
-		checkSome("session", c.Session > 0), checkSome("nonce", c.Nonce > 0), checkText("principal", c.Principal, MaxPrincipalBytes),
-	)
-}
-
 func (c *Silent) check() string {
 	return firstOf(checkDecision(c.Term, c.Session), checkSpan("observed silence", c.Observed, 1, MaxTTL))
 }
@@ -55,14 +49,9 @@ func (c *RaiseClusterVersion) check() string {
 }
 
 func (c *Tick) check() string          { return checkSome("term", c.Term > 0) }
-func (c *Leave) check() string         { return c.checkHeader() }
 func (c *EndSession) check() string    { return c.checkHeader() }
 func (c *Alive) check() string         { return checkDecision(c.Term, c.Session) }
 func (c *ExpireSession) check() string { return checkDecision(c.Term, c.Session) }
-func (c *Lengthen) check() string {
-	return firstOf(checkDecision(c.Term, c.Session), checkTTL(c.TTL, c.Grace))
-}
-func (c *Shorten) check() string { return firstOf(c.checkHeader(), checkTTL(c.TTL, c.Grace)) }
 
 // checkDecision checks a command of the service about a session.
 func checkDecision(term uint64, s SessionID) string {
@@ -117,8 +106,6 @@ func (r *Request) checkHeader() string {
 	switch {
 	case r.Session == 0:
 		return "no session was specified"
-	case r.Incarnation == 0:
-		return "no incarnation was specified"
 	case r.Sequence == 0 || r.Sequence > MaxSequence:
 		return fmt.Sprintf("the sequence is %d: want 1 to %d", r.Sequence, uint64(MaxSequence))
 	case r.AckedThrough >= r.Sequence:

@@ -14,12 +14,11 @@ const (
 	minRevokedBytes   = 3
 	minDeadlockBytes  = 5
 	minLinkBytes      = 5
-	minTakeOverBytes  = 5
 	minReplyBytes     = 5
 	minOutcomeBytes   = 7
 	minAgeBytes       = 2
 	minOuterBytes     = 2
-	minHolderBytes    = 14
+	minHolderBytes    = 13
 	minLockDelayBytes = 6
 )
 
@@ -43,10 +42,7 @@ func (x codec) header(st *state, n *recordCounts) codec {
 	for _, limit := range st.limits.all() {
 		x = x.uint32(limit)
 	}
-	x = x.string(&st.leadership.Node).uint(&st.leadership.Term).logTime(&st.leadership.Began).uint(&st.leaderships.seen)
-	for i := range st.leaderships.began {
-		x = x.logTime(&st.leaderships.began[i])
-	}
+	x = x.string(&st.leadership.Node).uint(&st.leadership.Term).logTime(&st.leadership.Began)
 	x = x.session(&st.lastSession).waiter(&st.lastWaiter).token(&st.lastToken).uint(&st.lastRevocation).uint(&st.lastAge)
 	x = elements(x.allRules(st), &st.deadlocks, minDeadlockBytes)
 	for i := range st.deadlocks {
@@ -148,28 +144,18 @@ func (x codec) links(links *[]Link) codec {
 }
 
 func (x codec) sessionRecord(s *session) codec {
-	incarnation := s.incarnation
-	if s.lease != nil {
-		incarnation = 0 // which no session has
-	}
-	x = x.session(&s.id).uint32(&incarnation)
-	if incarnation == 0 {
+	isLease := s.lease != nil
+	x = x.session(&s.id).bool(&isLease)
+	if isLease {
 		return x.leaseRecord(s)
 	}
-	x = x.byte((*byte)(&s.state)).bool(&s.ended).bool(&s.left)
+	x = x.byte((*byte)(&s.state)).bool(&s.ended)
 	if !x.writes() {
-		s.incarnation, s.client = incarnation, new(Client)
+		s.client = new(Client)
 	}
 	x = x.hash(&s.secretHash).string(&s.client.Principal).string(&s.client.Label)
-	x = x.span(&s.ttl, MaxTTL).span(&s.grace, MaxTTL).uint(&s.ttlVersion)
-	x = x.span(&s.openTTL, MaxTTL).span(&s.openGrace, MaxTTL).span(&s.silence, MaxTTL)
+	x = x.span(&s.ttl, MaxTTL).span(&s.grace, MaxTTL).span(&s.silence, MaxTTL)
 	x = x.position(&s.opened).logTime(&s.openedTime).position(&s.grantsChanged)
-	x = x.bool(&s.takenOver).logTime(&s.takeoverWaitFrom).bool(&s.takeoverWaitFresh)
-	x = elements(x, &s.takeOvers, minTakeOverBytes)
-	for i := range s.takeOvers {
-		t := &s.takeOvers[i]
-		x = x.uint(&t.nonce).uint32(&t.incarnation).position(&t.position).uint(&t.lastSequence)
-	}
 	x = elements(x.uint(&s.lastSequence).uint(&s.ackedThrough), &s.replies, minReplyBytes)
 	for i := range s.replies {
 		r := &s.replies[i]
@@ -180,7 +166,6 @@ func (x codec) sessionRecord(s *session) codec {
 
 func (x codec) leaseRecord(s *session) codec {
 	if !x.writes() {
-		s.incarnation = 1
 		s.state = SessionAlive
 		s.client = &Client{Lease: true}
 		s.lease = new(lease)
@@ -275,7 +260,7 @@ func (x codec) holder(g *grant) codec {
 	x = x.uint(&g.sinceIndex).uint32(&g.sinceN).logTime(&g.sinceTime).waiter(&t.waiter)
 	x = x.logTime(&t.until).span(&t.delay, MaxDelay).uint(&g.age)
 	more := t.first != 0 || t.permits != 0 || t.revocation != 0 || g.persistent || t.source != nil
-	x = x.markedMode(&g.mode, &more).uint32(&g.count).uint32(&g.incarnation)
+	x = x.markedMode(&g.mode, &more).uint32(&g.count)
 	if more {
 		x = x.extras(&t.first, &t.permits, &t.revocation, &g.persistent, &t.source)
 	}
@@ -357,7 +342,7 @@ func (x codec) lockDelay(c *lockDelay) codec {
 // waiterRecord encodes a queued request. Its places and its fingerprint follow from the other
 // fields.
 func (x codec) waiterRecord(w *waiter) codec {
-	x = x.waiter(&w.id).int(&w.key.Rank).session(&w.session).uint32(&w.incarnation).owner(&w.owner).uint(&w.sequence)
+	x = x.waiter(&w.id).int(&w.key.Rank).session(&w.session).owner(&w.owner).uint(&w.sequence)
 	x = x.position(&w.since).logTime(&w.sinceTime).logTime(&w.deadline).span(&w.hold, MaxHold).span(&w.delay, MaxDelay)
 	x = x.uint32(&w.priority).uint(&w.age).token(&w.convert).requested(&w.requested).flagAndSource(&w.persistent, &w.source)
 	if x.writes() {

@@ -29,10 +29,9 @@ type onLock interface {
 }
 
 // Request identifies a mutating request of a session, for exactly-once execution. Every client
-// command has one, except OpenSession and TakeOver.
+// command has one, except OpenSession.
 type Request struct {
-	Session     SessionID
-	Incarnation uint32
+	Session SessionID
 	// Sequence is at least 1. Sequences within the window above AckedThrough may arrive in any
 	// order.
 	Sequence uint64
@@ -87,21 +86,6 @@ type OpenSession struct {
 	// another principal, are ignored.
 	Outers []Outer
 }
-
-// TakeOver raises the session's incarnation. Retries with the same Nonce raise it only once.
-//
-//lockstep:command 4
-type TakeOver struct {
-	Session    SessionID
-	SecretHash [32]byte
-	Principal  string
-	Nonce      uint64
-}
-
-// Leave reports that the incarnation's process no longer considers any grant valid.
-//
-//lockstep:command 5
-type Leave struct{ Request }
 
 // EndSession releases all grants and ends the session.
 //
@@ -251,25 +235,4 @@ func (c *Revoke) lock() (string, rights.Verbs) { return c.Path, rights.Force }
 type RevocationSeen struct {
 	Request
 	Number uint64
-}
-
-// Lengthen gives a session a longer TTL. The client learns of it after the command was applied.
-//
-//lockstep:command 18
-type Lengthen struct {
-	Term    uint64
-	Session SessionID
-	TTL     time.Duration
-	Grace   time.Duration
-}
-
-// Shorten gives the session a shorter TTL. The client must have applied the shorter TTL before it
-// sends the request. Version is the version of the TTL that the client knew.
-//
-//lockstep:command 19
-type Shorten struct {
-	Request
-	TTL     time.Duration
-	Grace   time.Duration
-	Version uint64
 }

@@ -29,12 +29,6 @@ func (e *Engine) convert(s *session, c *Convert) Result {
 	if g.mode == mode.Permit {
 		return e.refuse(ReasonPermits)
 	}
-	// No earlier process can consider a grant valid that the current incarnation requested.
-	if !mode.Covers(c.Mode, g.mode) && g.incarnation != s.incarnation {
-		if refusal := e.underTakeoverWait(s); refusal != nil {
-			return refusal
-		}
-	}
 	if mode.Covers(g.mode, c.Mode) {
 		return e.swapNow(s, l, g.token, c.Mode)
 	}
@@ -61,7 +55,7 @@ func (e *Engine) changeable(s *session, path string, owner OwnerID, token Token)
 func (e *Engine) strengthen(s *session, l *lock, g *grant, c *Convert) Result {
 	w := &e.newcomer
 	*w = waiter{
-		session: s.id, incarnation: s.incarnation, owner: c.Owner, sequence: c.Sequence, convert: g.token, from: g.mode, age: g.age,
+		session: s.id, owner: c.Owner, sequence: c.Sequence, convert: g.token, from: g.mode, age: g.age,
 		requested: append(w.requested[:0], LockRequest{Path: c.Path, Mode: c.Mode}), places: w.places[:0],
 	}
 	w.places = e.places(w.places, w.requested)

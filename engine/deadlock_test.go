@@ -61,7 +61,7 @@ func (c *randomOwners) follow() bool {
 func (c *randomOwners) request(s SessionID) Request {
 	c.next[s]++
 	return Request{
-		Session: s, Incarnation: 1, Sequence: c.next[s], AckedThrough: c.next[s] - 1, SeenThrough: Position{Index: c.e.Index(), N: 1 << 20},
+		Session: s, Sequence: c.next[s], AckedThrough: c.next[s] - 1, SeenThrough: Position{Index: c.e.Index(), N: 1 << 20},
 	}
 }
 

@@ -76,9 +76,6 @@ func (e *Engine) NextDue() (LogTime, bool) {
 		return e.time, true
 	}
 	key, _, found := e.due.Min()
-	if len(e.fresh) > 0 && (!found || key.at > e.time) {
-		return e.time + 1, true // any later stamp starts the takeover waits
-	}
 	due := key.at
 	if at := e.requeueDue(); e.requeued.next != 0 && (!found || at < due) {
 		due, found = at, true

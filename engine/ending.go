@@ -7,9 +7,6 @@ import (
 
 // endGracefully ends a session at the request of its client.
 func (e *Engine) endGracefully(s *session, _ *EndSession) Result {
-	if refusal := e.underTakeoverWait(s); refusal != nil {
-		return refusal
-	}
 	e.endSession(s, true /* ended by its client */)
 	return &Done{Position: e.position()}
 }

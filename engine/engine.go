@@ -27,8 +27,6 @@ type Engine struct {
 	due    cow.Tree[dueKey, dueItem]
 	// ending holds the ended sessions whose grants and waiters are not all freed yet.
 	ending cow.Tree[SessionID, struct{}]
-	// fresh holds the sessions whose takeover wait has not started yet; see beginTakeoverWaits.
-	fresh []SessionID
 	// carriers holds the waiting requests whose owners, or outer owners, may hold something.
 	carriers cow.Tree[WaiterID, *waiter]
 	// checkOrder holds the pending checks in the order in which they are examined.
@@ -142,7 +140,6 @@ func (e *Engine) Apply(entry Entry) Outcome {
 
 // catchUp does the work that time or earlier entries have left. before is the log time of the previous entry.
 func (e *Engine) catchUp(before LogTime) {
-	e.beginTakeoverWaits()
 	e.lapseDrain()
 	e.step(e.settle)
 	e.step(e.fireDue)

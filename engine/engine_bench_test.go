@@ -61,7 +61,7 @@ func newPairs(sessions int) *pairs {
 func (p *pairs) header(i int) Request {
 	p.sequence[i]++
 	q := p.sequence[i]
-	return Request{Session: SessionID(i + 1), Incarnation: 1, Sequence: q, AckedThrough: q - 1}
+	return Request{Session: SessionID(i + 1), Sequence: q, AckedThrough: q - 1}
 }
 
 // batch returns a batch in which each session acquires a lock, or releases the one from its last
@@ -134,7 +134,7 @@ func million(tb testing.TB) *Engine {
 		b := Batch{Time: 1}
 		for s := range sessions {
 			b.Commands = append(b.Commands, &Acquire{
-				Request: Request{Session: SessionID(s + 1), Incarnation: 1, Sequence: uint64(i + 1), AckedThrough: uint64(i)},
+				Request: Request{Session: SessionID(s + 1), Sequence: uint64(i + 1), AckedThrough: uint64(i)},
 				Owner:   1, Path: fmt.Sprintf("/million/%03d/%05d", s, i), Mode: Exclusive,
 			})
 		}
@@ -212,7 +212,7 @@ func heldLocks(tb testing.TB, n int) *Engine {
 	e := openSessions(tb, 1)
 	for i := range n {
 		e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: 1, Commands: []Command{&Acquire{
-			Request: Request{Session: 1, Incarnation: 1, Sequence: uint64(i + 1), AckedThrough: uint64(i)},
+			Request: Request{Session: 1, Sequence: uint64(i + 1), AckedThrough: uint64(i)},
 			Owner:   1, Path: fmt.Sprintf("/held/%06d", i), Mode: Exclusive,
 		}}}})
 	}

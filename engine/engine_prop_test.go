@@ -208,7 +208,7 @@ func TestProp_BatchingChangesNothing(t *testing.T) {
 			entry := w.entry(t, 1+pick(t, 8, "commands"))
 			for _, c := range entry.Commands {
 				switch c.(type) {
-				case *Acquire, *Release, *Cancel, *Convert, *Extend, *SetValue, *SetRules, *Leave, *EndSession, *Revoke, *RevocationSeen, *Shorten:
+				case *Acquire, *Release, *Cancel, *Convert, *Extend, *SetValue, *SetRules, *EndSession, *Revoke, *RevocationSeen:
 					if seen := &c.header().SeenThrough; seen.N == 1<<31 {
 						seen.Index = 1 << 60 // positions differ, so acknowledge either everything
 					} else {
@@ -250,7 +250,7 @@ func TestProp_RetriesChangeNothing(t *testing.T) {
 				continue // an ended session cannot answer a retry
 			}
 			switch entry.Commands[0].(type) {
-			case *BecomeLeader, *Tick, *Silent, *Alive, *ExpireSession, *Lengthen, *RaiseClusterVersion:
+			case *BecomeLeader, *Tick, *Silent, *Alive, *ExpireSession, *RaiseClusterVersion:
 				continue // these do not come from clients, and a leader does not repeat them
 			}
 			require.Empty(t, again.Events)

@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"time"
-
 	"lockstep/engine/routes"
 )
 
@@ -32,13 +30,12 @@ func (r EndReason) ageAfter(age uint64) uint64 {
 // Event is one change of the state, with its position in the log. Kind determines which fields are
 // set; all others are zero.
 type Event struct {
-	Position    Position
-	Kind        EventKind
-	Mode        Mode
-	Reason      EndReason
-	Incarnation uint32
-	Count       uint32
-	Permits     uint32
+	Position Position
+	Kind     EventKind
+	Mode     Mode
+	Reason   EndReason
+	Count    uint32
+	Permits  uint32
 	// Further is set if the previous event has reported the same change of a wait, at another lock of the request. Clients do
 	// not get this field, because they may have no right to know of that lock.
 	Further bool
@@ -61,7 +58,6 @@ type Event struct {
 	Term  uint64
 	// Revocation is the number of a revocation.
 	Revocation uint64
-	TTL        time.Duration
 	// Age is the age of an owner that has to yield; see Refused.
 	Age uint64
 	// Name is the node or the principal, depending on Kind.

@@ -30,12 +30,9 @@ type InTheWay struct {
 	Mode   Mode
 	Holder *Grant
 	// WaitsFor is the path that the holder itself waits for, or empty. Nested is set if it waits in a nested session.
-	WaitsFor string
-	Nested   bool
-	// TakeoverWait is the log time until which no grant of the holder's session may be weakened,
-	// because another process has taken the session over; 0 if no takeover wait applies.
-	TakeoverWait LogTime
-	LockDelay    *LockDelay
+	WaitsFor  string
+	Nested    bool
+	LockDelay *LockDelay
 	// Ahead is the first request that goes before this one here.
 	Ahead *Waiter
 }
@@ -122,9 +119,6 @@ func (e *Engine) holding(o blocker, m Mode) InTheWay {
 	holder := o.lock.listed(o.grant)
 	at := InTheWay{Path: o.lock.path, Mode: m, Holder: &holder}
 	if s, lives := e.sessions.Get(holder.Session); lives {
-		if until := e.takeoverWait(s); until > e.time {
-			at.TakeoverWait = until
-		}
 		at.WaitsFor, at.Nested = e.awaitedBy(s, holder.Owner)
 	}
 	return at

@@ -38,7 +38,7 @@ func TestExplainTellsOfLockDelaysAboveAndBelow(t *testing.T) {
 	open := func(c Command) { s.apply(c) }
 	open(&OpenSession{SecretHash: [32]byte{1}, TTL: DefaultTTL, Grace: DefaultTTL / 2, Principal: "p"})
 	q := uint64(0)
-	next := func() Request { q++; return Request{Session: 1, Incarnation: 1, Sequence: q} }
+	next := func() Request { q++; return Request{Session: 1, Sequence: q} }
 	open(&SetRules{Request: next(), Path: "/a", Hierarchy: On})
 	open(&Acquire{Request: next(), Owner: 1, Path: "/a/b", Mode: Shared, Hold: time.Second, Delay: time.Hour})
 	s.now = 2 * time.Second

@@ -11,7 +11,7 @@ import (
 // may also be one that the grant had before a conversion. The answer is Granted.
 //
 // A hold never becomes shorter. So whatever a client has heard about its end stays safe, in whichever order requests and
-// answers arrive, and a process that was taken over loses nothing.
+// answers arrive.
 //
 //lockstep:command 23
 type Extend struct {

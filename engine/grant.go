@@ -60,7 +60,7 @@ func (e *Engine) giveOne(s *session, w *waiter, want *LockRequest, places []plac
 	e.lastToken++
 	e.announce(places, e.lastToken)
 	g := grant{
-		session: s.id, owner: w.owner, mode: want.Mode, incarnation: w.incarnation, count: 1,
+		session: s.id, owner: w.owner, mode: want.Mode, count: 1,
 		token: e.lastToken, floor: floor, sinceTime: e.time, age: w.age, persistent: w.persistent,
 	}
 	t := terms{delay: w.delay, waiter: w.id, permits: want.Permits}

@@ -96,14 +96,10 @@ const (
 
 // SessionInfo describes a session without its grants.
 type SessionInfo struct {
-	ID          SessionID
-	Incarnation uint32
-	State       SessionState
+	ID    SessionID
+	State SessionState
 	// Ended is set if the session is over because its client ended it.
 	Ended bool
-	// Left is set if the incarnation's process has left the session. Its requests are refused until
-	// another process takes over.
-	Left bool
 	// Lease is set if this is a lease and not a session. TTL is its hold then, or 0.
 	Lease      bool
 	Principal  string
@@ -111,11 +107,6 @@ type SessionInfo struct {
 	SecretHash [32]byte
 	TTL        time.Duration
 	Grace      time.Duration
-	// TTLVersion counts the changes of the TTL. OpenTTL and OpenGrace are the values with which the
-	// session was opened.
-	TTLVersion uint64
-	OpenTTL    time.Duration
-	OpenGrace  time.Duration
 	// Silence is how long the session was silent according to the log.
 	Silence    time.Duration
 	Grants     uint32

@@ -44,7 +44,7 @@ var invariants = []invariant{
 	{name: "WithinLimits", lock: lockWithinLimits},
 	{name: "WithinLimits", session: sessionWithinLimits},
 	{name: "WithinLimits", whole: wholeWithinLimits},
-	{name: "LeadershipsInOrder", whole: leadershipsInOrder},
+	{name: "LeadershipNotFromTheFuture", whole: leadershipNotFromTheFuture},
 	{name: "ModesCounted", whole: modesCounted},
 	{name: "DeadlinesIndexed", lock: deadlinesIndexed},
 	{name: "DeadlinesIndexed", waiter: waitDeadlineIndexed},
@@ -102,15 +102,10 @@ func wholeWithinLimits(e *Engine) error {
 	return nil
 }
 
-// leadershipsInOrder: the start times of leaderships are ascending.
-func leadershipsInOrder(e *Engine) error {
-	before := LogTime(0)
-	for i, began := range e.leaderships.began {
-		known := uint64(i) < e.leaderships.seen
-		if known && began < before || !known && began != 0 || began > e.time {
-			return violated("leadership %d of %d began at %d, the one before at %d, now %d", i, e.leaderships.seen, began, before, e.time)
-		}
-		before = began
+// leadershipNotFromTheFuture: the leadership began no later than the last entry.
+func leadershipNotFromTheFuture(e *Engine) error {
+	if e.leadership.Began > e.time {
+		return violated("leadership began at %d, now %d", e.leadership.Began, e.time)
 	}
 	if e.leadership.Term > e.term {
 		return violated("leadership of term %d in term %d", e.leadership.Term, e.term)

@@ -204,13 +204,11 @@ func noIdleRecords(_ *Engine, l *lock) error {
 	return nil
 }
 
-// locksOfTheLiving: every holder has a session, whose current or an earlier incarnation requested
-// the grant.
+// locksOfTheLiving: every holder has a session.
 func locksOfTheLiving(e *Engine, l *lock) error {
 	for g := range l.holders.all() {
-		s, found := e.sessions.Get(g.session)
-		if g.session != 0 && (!found || g.incarnation == 0 || g.incarnation > s.incarnation) {
-			return violated("token %d: session %d, incarnation %d", g.token, g.session, g.incarnation)
+		if _, found := e.sessions.Get(g.session); g.session != 0 && !found {
+			return violated("token %d: session %d", g.token, g.session)
 		}
 		if g.terms().until != 0 && g.terms().until < g.sinceTime || g.terms().waiter > e.lastWaiter {
 			return violated("token %d: until %d, since %d, waiter %d", g.token, g.terms().until, g.sinceTime, g.terms().waiter)

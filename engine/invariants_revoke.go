@@ -44,9 +44,8 @@ func revocationsAreAnswerable(e *Engine, s *session) error {
 // ownerlessArePersistent: every grant without an owner is persistent.
 func ownerlessArePersistent(_ *Engine, l *lock) error {
 	for g := range l.holders.all() {
-		if nobodys := g.session == 0; nobodys != (g.owner == 0) || nobodys && (!g.persistent || g.incarnation != 0) {
-			return violated("token %d of session %d, owner %d, incarnation %d: persistent %v",
-				g.token, g.session, g.owner, g.incarnation, g.persistent)
+		if nobodys := g.session == 0; nobodys != (g.owner == 0) || nobodys && !g.persistent {
+			return violated("token %d of session %d, owner %d: persistent %v", g.token, g.session, g.owner, g.persistent)
 		}
 	}
 	return nil

@@ -75,19 +75,16 @@ func outcomesInOrder(e *Engine, s *session) error {
 	return nil
 }
 
-// sessionsWellFormed: a session's TTL, grace period, silence, state and incarnation are consistent.
+// sessionsWellFormed: a session's TTL, grace period, silence and state are consistent.
 func sessionsWellFormed(e *Engine, s *session) error {
-	if s.id == 0 || s.id > e.lastSession || s.incarnation == 0 {
-		return violated("incarnation %d, the last session is %d", s.incarnation, e.lastSession)
+	if s.id == 0 || s.id > e.lastSession {
+		return violated("the last session is %d", e.lastSession)
 	}
 	if s.lease != nil {
 		return nil
 	}
 	if s.ttl < MinTTL || s.ttl > MaxTTL || s.grace < logtime.MinGrace(s.ttl) || s.grace >= s.ttl || s.silence > s.ttl {
 		return violated("TTL %v, grace %v, silence %v", s.ttl, s.grace, s.silence)
-	}
-	if s.openTTL < MinTTL || s.openGrace >= s.openTTL || s.ttlVersion == 0 && (s.ttl != s.openTTL || s.grace != s.openGrace) {
-		return violated("TTL %v of version %d, opened with %v and grace %v", s.ttl, s.ttlVersion, s.openTTL, s.openGrace)
 	}
 	switch s.state {
 	case SessionAlive, SessionJeopardy:
@@ -98,24 +95,13 @@ func sessionsWellFormed(e *Engine, s *session) error {
 	default:
 		return violated("unknown state %d", s.state)
 	}
-	before := uint32(1)
-	for _, t := range s.takeOvers {
-		if t.nonce == 0 || t.incarnation <= before || t.incarnation > s.incarnation {
-			return violated("take-over to incarnation %d after %d, now %d", t.incarnation, before, s.incarnation)
-		}
-		before = t.incarnation
-	}
-	if before != s.incarnation {
-		return violated("incarnation %d, the last take-over was to %d", s.incarnation, before)
-	}
 	return nil
 }
 
 // sessionNotFromTheFuture: nothing in a session is later than the last entry.
 func sessionNotFromTheFuture(e *Engine, s *session) error {
-	if s.opened.Index > e.index || s.openedTime > e.time || s.grantsChanged.Index > e.index || s.takeoverWaitFrom > e.time {
-		return violated("opened %v at %d, grants changed %v, takeover wait from %d",
-			s.opened, s.openedTime, s.grantsChanged, s.takeoverWaitFrom)
+	if s.opened.Index > e.index || s.openedTime > e.time || s.grantsChanged.Index > e.index {
+		return violated("opened %v at %d, grants changed %v", s.opened, s.openedTime, s.grantsChanged)
 	}
 	for _, kept := range s.ages {
 		if kept.age == 0 || kept.age > e.lastAge {
@@ -132,8 +118,8 @@ func sessionWithinLimits(e *Engine, s *session) error {
 	if n := int(s.waiters) + len(s.endedWaits); n > int(e.limits.WaitsPerSession) {
 		return violated("%d waits of at most %d", n, e.limits.WaitsPerSession)
 	}
-	if len(s.replies) > ReplyWindow || len(s.takeOvers) > TakeOversKept {
-		return violated("%d replies, %d take-overs", len(s.replies), len(s.takeOvers))
+	if len(s.replies) > ReplyWindow {
+		return violated("%d replies", len(s.replies))
 	}
 	if len(s.ages) > AgesKept {
 		return violated("%d ages", len(s.ages))

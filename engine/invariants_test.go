@@ -32,11 +32,11 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 	}
 	add := func(e *Engine, path string, id SessionID, m Mode) {
 		requested := []LockRequest{{Path: path, Mode: m}}
-		e.give(of(e, id), &waiter{session: id, owner: 77, incarnation: 1, age: 1, requested: requested, places: e.places(nil, requested)})
+		e.give(of(e, id), &waiter{session: id, owner: 77, age: 1, requested: requested, places: e.places(nil, requested)})
 	}
 	// queueUp makes a request wait, whether or not anything blocks it.
 	queueUp := func(e *Engine, w waiter) *waiter {
-		w.incarnation, w.age, w.places = 1, 1, e.places(nil, w.requested)
+		w.age, w.places = 1, e.places(nil, w.requested)
 		if w.key.Waiter == 0 {
 			w.key = queue.FIFO.Key(queue.Arrival{Index: e.index, Waiter: uint64(e.lastWaiter) + 1}, 0, 0)
 		}
@@ -113,7 +113,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			e.lastWaiter++
 			requested := []LockRequest{{Path: "/c", Mode: Shared}}
 			e.give(of(e, 3),
-				&waiter{id: e.lastWaiter, session: 3, owner: 5, incarnation: 1, age: 1, requested: requested, places: e.places(nil, requested)})
+				&waiter{id: e.lastWaiter, session: 3, owner: 5, age: 1, requested: requested, places: e.places(nil, requested)})
 			of(e, 3).endedWaits = nil
 		}},
 		{"NoWaiterForgotten", "nobody woke the waiter", func(e *Engine) {
@@ -162,9 +162,8 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			l, g := get(e, "/b"), held(e, "/b")
 			of(e, g.session).own.remove(e.generation, l, g)
 			of(e, g.session).grants--
-			g.session, g.owner, g.incarnation = 0, 0, 0
+			g.session, g.owner = 0, 0
 		}},
-		{"SessionsWellFormed", "a TTL that never changed and is another", func(e *Engine) { of(e, 3).ttl++ }},
 		{"LeasesWellFormed", "an empty lease", func(e *Engine) { e.empty(leased(e, 0), EndCancelled, EndReleased) }},
 		{"LeasesWellFormed", "a wait that is never abandoned", func(e *Engine) { e.setClaim(leased(e, 1), 0) }},
 		{"LeasesWellFormed", "a claim without deadline", func(e *Engine) { leased(e, 3).lease.claimBy++ }},
@@ -194,7 +193,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			g := held(e, "/b")
 			g.rare, g.sinceTime = &terms{until: 1}, 2
 		}},
-		{"LocksOfTheLiving", "a waiter of a later incarnation", func(e *Engine) { firstWaiter(get(e, "/c")).incarnation = 9 }},
+		{"LocksOfTheLiving", "a waiter without an owner", func(e *Engine) { firstWaiter(get(e, "/c")).owner = 0 }},
 		{"LocksOfTheLiving", "a waiter to come", func(e *Engine) { e.lastWaiter = 0 }},
 		{"SessionsOwnWhatTheyHold", "a grant that the session does not know", func(e *Engine) { of(e, 3).grants++ }},
 		{"SessionsOwnWhatTheyHold", "a grant on a free lock", func(e *Engine) {
@@ -226,8 +225,6 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"SessionsWellFormed", "more silence than TTL", func(e *Engine) { of(e, 2).silence = MaxTTL }},
 		{"SessionsWellFormed", "silence without jeopardy", func(e *Engine) { of(e, 3).silence = 1 }},
 		{"SessionsWellFormed", "no state", func(e *Engine) { of(e, 3).state = 9 }},
-		{"SessionsWellFormed", "a take-over that never was", func(e *Engine) { of(e, 3).takeOvers = []takeOver{{nonce: 1, incarnation: 1}} }},
-		{"SessionsWellFormed", "an incarnation without take-over", func(e *Engine) { of(e, 3).incarnation = 2 }},
 		{"NothingFromTheFuture", "a grant", func(e *Engine) { held(e, "/b").sinceTime = MaxLogTime }},
 		{"NothingFromTheFuture", "a waiter", func(e *Engine) { firstWaiter(get(e, "/c")).since.Index = 1 << 50 }},
 		{"NothingFromTheFuture", "a lock delay", func(e *Engine) { closed(e, func(c *lockDelay) { c.Token = 1 << 50 }) }},
@@ -236,18 +233,11 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"WithinLimits", "requests", func(e *Engine) { e.limits.RequestsPerLock = 1 }},
 		{"WithinLimits", "holdings", func(e *Engine) { e.limits.HoldingsPerSession = 0 }},
 		{"WithinLimits", "waits", func(e *Engine) { e.limits.WaitsPerSession = 0 }},
-		{"WithinLimits", "take-overs", func(e *Engine) {
-			for i := range uint32(9) {
-				of(e, 3).takeOvers = append(of(e, 3).takeOvers, takeOver{nonce: 1, incarnation: i + 2})
-			}
-			of(e, 3).incarnation = 10
-		}},
 		{"WithinLimits", "ages", func(e *Engine) { of(e, 3).ages = slices.Repeat([]ownerAge{{1, 1}}, AgesKept+1) }},
 		{"WithinLimits", "a label", func(e *Engine) { of(e, 3).client.Label = strings.Repeat("l", MaxLabelBytes+1) }},
 		{"WithinLimits", "locks", func(e *Engine) { e.limits.Locks = 1 }},
-		{"LeadershipsInOrder", "a leadership that began later", func(e *Engine) { e.leaderships.began[0] = MaxLogTime }},
-		{"LeadershipsInOrder", "a leadership that nobody saw", func(e *Engine) { e.leaderships.began[3] = 1 }},
-		{"LeadershipsInOrder", "a leadership of a later term", func(e *Engine) { e.leadership.Term = 9 }},
+		{"LeadershipNotFromTheFuture", "a leadership that began later", func(e *Engine) { e.leadership.Began = MaxLogTime }},
+		{"LeadershipNotFromTheFuture", "a leadership of a later term", func(e *Engine) { e.leadership.Term = 9 }},
 		{"IndexesMatchTheState", "a total", func(e *Engine) { e.grants++ }},
 		{"ModesCounted", "a mode that nobody holds", func(e *Engine) { get(e, "/b").granted.Add(Shared) }},
 		{"ModesCounted", "somebody who requested nothing", func(e *Engine) { get(e, "/c").line.wanted++ }},

@@ -57,11 +57,10 @@ func waitersInTheirQueues(e *Engine, w *waiter) error {
 	return nil
 }
 
-// waitersOfTheLiving: every waiter has a session, whose current or an earlier incarnation sent the
-// request.
+// waitersOfTheLiving: every waiter has a session.
 func waitersOfTheLiving(e *Engine, w *waiter) error {
-	if s, found := e.sessions.Get(w.session); !found || w.incarnation == 0 || w.incarnation > s.incarnation || w.owner == 0 {
-		return violated("session %d, incarnation %d, owner %d", w.session, w.incarnation, w.owner)
+	if _, found := e.sessions.Get(w.session); !found || w.owner == 0 {
+		return violated("session %d, owner %d", w.session, w.owner)
 	}
 	if w.id == 0 || w.id > e.lastWaiter || w.deadline != 0 && w.deadline < w.sinceTime {
 		return violated("the last waiter is %d; deadline %d, since %d", e.lastWaiter, w.deadline, w.sinceTime)

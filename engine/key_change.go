@@ -65,7 +65,7 @@ func (e *Engine) deleteKey(c *ChangeKeys, k *KeyChange) {
 func (e *Engine) putKey(u *user, c *ChangeKeys, k *KeyChange) {
 	s, w := e.beginLease(u, c.Label, [32]byte{}, k.Hold, lease{request: c.fingerprint(), path: k.Path, data: k.Data}), &e.newcomer
 	*w = waiter{
-		session: s.id, incarnation: s.incarnation, owner: leaseOwner, hold: k.Hold, age: e.ageOf(s, leaseOwner),
+		session: s.id, owner: leaseOwner, hold: k.Hold, age: e.ageOf(s, leaseOwner),
 		requested: append(w.requested[:0], LockRequest{Path: k.Path, Mode: Exclusive}), places: w.places,
 	}
 	w.places = e.places(w.places[:0], w.requested)

@@ -175,7 +175,7 @@ func TestNoCommandOfLeasesOrSessionsFindsAKey(t *testing.T) {
 	e, hash := withKeys(), keysOf(0).SecretHash
 	for _, r := range applyAfter(e, 0,
 		&ReleaseLease{Principal: "p"}, &ReleaseLease{SecretHash: hash, Principal: "p"}, &ExtendLease{SecretHash: hash, Principal: "p"},
-		&TakeOver{Session: 1, Principal: "p", Nonce: 1}, &ExpireSession{Term: 1, Session: 1},
+		&EndSession{Request{Session: 1, Sequence: 1}}, &ExpireSession{Term: 1, Session: 1},
 	) {
 		assert.IsType(t, &Refused{}, r)
 	}

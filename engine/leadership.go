@@ -12,7 +12,6 @@ func (e *Engine) becomeLeader(c *BecomeLeader) Result {
 		e.lastToken = c.Token
 	}
 	e.leadership = Leadership{Node: c.Node, Term: c.Term, Began: e.time}
-	e.leaderships.add(e.time)
 	e.emit(Event{Kind: EventLeadershipBegan, Term: c.Term, Name: c.Node})
 	return &BecameLeader{Time: e.time}
 }

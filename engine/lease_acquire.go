@@ -44,7 +44,7 @@ type AcquireLease struct {
 // acquire returns the request of the lease's owner.
 func (c *AcquireLease) acquire() Acquire {
 	a := Acquire{
-		Request: Request{Session: 1, Incarnation: 1, Sequence: 1}, Owner: leaseOwner, Source: c.Source,
+		Request: Request{Session: 1, Sequence: 1}, Owner: leaseOwner, Source: c.Source,
 		Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of, And: c.And, Wait: c.Wait, Priority: c.Priority, Hold: c.Hold, Delay: c.Delay,
 	}
 	if len(c.And) > 0 {
@@ -132,7 +132,7 @@ func (e *Engine) beginLease(u *user, label string, secretHash [32]byte, hold tim
 	}
 	*s.lease = rest
 	*s = session{
-		record: record{generation: e.generation}, id: e.lastSession, incarnation: 1, state: SessionAlive, secretHash: secretHash,
+		record: record{generation: e.generation}, id: e.lastSession, state: SessionAlive, secretHash: secretHash,
 		client: s.client, ttl: hold, opened: e.position(), openedTime: e.time, lease: s.lease, own: s.own, user: u,
 	}
 	e.sessions.Insert(e.generation, s.id, s)

@@ -47,10 +47,8 @@ const (
 	MaxCount = 1 << 16
 	// MaxBatchCommands bounds the commands of one entry.
 	MaxBatchCommands = 4096
-	// TakeOversKept is the number of take-over nonces that a session remembers, and AgesKept the number of
-	// owners that had to yield.
-	TakeOversKept = 8
-	AgesKept      = 64
+	// AgesKept is the number of owners whose age a session remembers after they had to yield.
+	AgesKept = 64
 	// MaxOuters bounds the owners in which a session is nested.
 	MaxOuters = 16
 	// MaxLocksAtOnce bounds the locks of one request, and MaxPermits the permits of a counting lock.
@@ -81,8 +79,6 @@ const (
 	// SearchStepsPerEntry bounds how many requests and locks an entry examines to find deadlocks: for the commands of each
 	// principal, and for the searches that earlier entries have left.
 	SearchStepsPerEntry = 16_384
-	// LeadershipsKept is the number of leaderships whose start times the state remembers.
-	LeadershipsKept = 8
 	// ClaimWithin is how long a lease that had to wait lasts after the last retry of its request, until it is claimed.
 	ClaimWithin = 10 * time.Second
 	// ReceiptsKept is how long the engine remembers a secret after its lease has ended or was refused.

@@ -49,7 +49,7 @@ func (tr *trial) do(c Command) Result {
 func (tr *trial) request(id SessionID) Request {
 	tr.sequence[id]++
 	q := tr.sequence[id]
-	return Request{Session: id, Incarnation: 1, Sequence: q, AckedThrough: q - 1}
+	return Request{Session: id, Sequence: q, AckedThrough: q - 1}
 }
 
 func (tr *trial) refused(limit string, r Result) {
@@ -206,7 +206,7 @@ func TestLimitValues(t *testing.T) {
 func TestReplyWindow(t *testing.T) {
 	tr := newTrial(t, nil)
 	release := func(q, acked uint64) Result {
-		return tr.do(&Release{Request: Request{Session: 1, Incarnation: 1, Sequence: q, AckedThrough: acked}, Owner: 1, Path: "/a", Token: 1})
+		return tr.do(&Release{Request: Request{Session: 1, Sequence: q, AckedThrough: acked}, Owner: 1, Path: "/a", Token: 1})
 	}
 	for q := range uint64(ReplyWindow) {
 		assert.Equal(t, ReasonNotHolder, release(ReplyWindow-q, 0).(*Refused).Reason)
@@ -216,35 +216,15 @@ func TestReplyWindow(t *testing.T) {
 	assert.Equal(t, ReasonSequenceWindow, release(ReplyWindow+1, 0).(*Refused).Reason)
 	assert.Equal(t, ReasonNotHolder, release(ReplyWindow+1, 1).(*Refused).Reason)
 	assert.Equal(t, ReasonSequenceWindow, tr.do(&Cancel{
-		Request: Request{Session: 1, Incarnation: 1, Sequence: ReplyWindow + 2, AckedThrough: 2}, Target: ReplyWindow + 3,
+		Request: Request{Session: 1, Sequence: ReplyWindow + 2, AckedThrough: 2}, Target: ReplyWindow + 3,
 	}).(*Refused).Reason)
 	s, _ = tr.sessions.Get(1)
 	assert.Len(t, s.replies, ReplyWindow)
 }
 
-func TestTakeOversKept(t *testing.T) {
-	tr := newTrial(t, nil)
-	for i := range 3 * TakeOversKept {
-		tr.fine(tr.do(&TakeOver{Session: 1, SecretHash: [32]byte{1}, Principal: "p", Nonce: uint64(i + 1)}))
-	}
-	s, _ := tr.sessions.Get(1)
-	assert.Len(t, s.takeOvers, TakeOversKept)
-	assert.Equal(t, ReasonSessionSuperseded,
-		tr.do(&TakeOver{Session: 1, SecretHash: [32]byte{1}, Principal: "p", Nonce: 3*TakeOversKept - 1}).(*Refused).Reason)
-}
-
-func TestLeadershipsKept(t *testing.T) {
-	tr := newTrial(t, nil)
-	for i := range 3 * LeadershipsKept {
-		tr.fine(tr.at(time.Duration(i)*time.Second, &BecomeLeader{Node: "n", Term: 1}))
-	}
-	assert.EqualValues(t, 3*LeadershipsKept+1, tr.leaderships.seen)
-	assert.Equal(t, LogTime(2*LeadershipsKept*time.Second), tr.leaderships.began[0])
-}
-
 // Checks every bound on a command's fields, at the bound and beyond it.
 func TestBoundsOfCommands(t *testing.T) {
-	r := Request{Session: 1, Incarnation: 1, Sequence: 1}
+	r := Request{Session: 1, Sequence: 1}
 	acquire := func(change func(*Acquire)) Command {
 		c := &Acquire{Request: r, Owner: 1, Path: "/a", Mode: Exclusive}
 		change(c)
@@ -288,24 +268,17 @@ func TestBoundsOfCommands(t *testing.T) {
 		{"no node name", &BecomeLeader{Term: 1}, "no node"},
 		{"no term", &BecomeLeader{Node: "n"}, "no term"},
 		{"tick without term", &Tick{}, "no term"},
-		{"take-over of nothing", &TakeOver{Nonce: 1}, "no session"},
-		{"take-over without nonce", &TakeOver{Session: 1}, "no nonce"},
-		{
-			"take-over by too long a principal",
-			&TakeOver{Session: 1, Nonce: 1, Principal: strings.Repeat("p", MaxPrincipalBytes+1)}, "the principal",
-		},
 		{"silence of nobody", &Silent{Term: 1, Observed: 1}, "no session"},
 		{"silence in no term", &Silent{Session: 1, Observed: 1}, "no term"},
 		{"negative silence", &Silent{Term: 1, Session: 1, Observed: -1}, "the observed silence"},
 		{"too much silence", &Silent{Term: 1, Session: 1, Observed: MaxTTL + 1}, "the observed silence"},
 		{"nobody alive", &Alive{Term: 1}, "no session"},
 		{"nobody expires", &ExpireSession{Term: 1}, "no session"},
-		{"leaving without session", &Leave{Request{Incarnation: 1, Sequence: 1}}, "no session"},
-		{"ending without incarnation", &EndSession{Request{Session: 1, Sequence: 1}}, "no incarnation"},
-		{"no sequence", &Leave{Request{Session: 1, Incarnation: 1}}, "the sequence is 0"},
-		{"last sequence", &Leave{Request{Session: 1, Incarnation: 1, Sequence: MaxSequence, AckedThrough: MaxSequence - 1}}, ""},
-		{"beyond the last sequence", &Leave{Request{Session: 1, Incarnation: 1, Sequence: MaxSequence + 1}}, "the sequence is"},
-		{"acknowledging itself", &Leave{Request{Session: 1, Incarnation: 1, Sequence: 3, AckedThrough: 3}}, "acknowledges its own answer"},
+		{"ending without session", &EndSession{Request{Sequence: 1}}, "no session"},
+		{"no sequence", &EndSession{Request{Session: 1}}, "the sequence is 0"},
+		{"last sequence", &EndSession{Request{Session: 1, Sequence: MaxSequence, AckedThrough: MaxSequence - 1}}, ""},
+		{"beyond the last sequence", &EndSession{Request{Session: 1, Sequence: MaxSequence + 1}}, "the sequence is"},
+		{"acknowledging itself", &EndSession{Request{Session: 1, Sequence: 3, AckedThrough: 3}}, "acknowledges its own answer"},
 		{"longest wait", acquire(func(c *Acquire) { c.Wait = Waiting(MaxWait) }), ""},
 		{"shortest wait", acquire(func(c *Acquire) { c.Wait = Waiting(MinWait) }), ""},
 		{"too short a wait", acquire(func(c *Acquire) { c.Wait = Waiting(MinWait - 1) }), "the wait is"},

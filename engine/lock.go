@@ -73,8 +73,6 @@ type grant struct {
 	// revocationReason is the reason of the revocation; see revocation.
 	revocationReason EndReason
 	count            uint32
-	// incarnation is the incarnation of the session that requested the grant.
-	incarnation uint32
 	// sinceN and sinceIndex are the parts of since, without the padding of a Position.
 	sinceN     uint32
 	sinceIndex uint64

@@ -19,14 +19,6 @@ func (*OpenSession) Kind() CommandKind { return KindOpenSession }
 
 func (*OpenSession) header() *Request { return nil }
 
-// Kind returns KindTakeOver.
-func (*TakeOver) Kind() CommandKind { return KindTakeOver }
-
-func (*TakeOver) header() *Request { return nil }
-
-// Kind returns KindLeave.
-func (*Leave) Kind() CommandKind { return KindLeave }
-
 // Kind returns KindEndSession.
 func (*EndSession) Kind() CommandKind { return KindEndSession }
 
@@ -65,14 +57,6 @@ func (*Revoke) Kind() CommandKind { return KindRevoke }
 
 // Kind returns KindRevocationSeen.
 func (*RevocationSeen) Kind() CommandKind { return KindRevocationSeen }
-
-// Kind returns KindLengthen.
-func (*Lengthen) Kind() CommandKind { return KindLengthen }
-
-func (*Lengthen) header() *Request { return nil }
-
-// Kind returns KindShorten.
-func (*Shorten) Kind() CommandKind { return KindShorten }
 
 // Kind returns KindSetRules.
 func (*SetRules) Kind() CommandKind { return KindSetRules }
@@ -139,8 +123,6 @@ const (
 	KindBecomeLeader        CommandKind = 1
 	KindTick                CommandKind = 2
 	KindOpenSession         CommandKind = 3
-	KindTakeOver            CommandKind = 4
-	KindLeave               CommandKind = 5
 	KindEndSession          CommandKind = 6
 	KindSilent              CommandKind = 7
 	KindAlive               CommandKind = 8
@@ -152,8 +134,6 @@ const (
 	KindSetValue            CommandKind = 14
 	KindRevoke              CommandKind = 16
 	KindRevocationSeen      CommandKind = 17
-	KindLengthen            CommandKind = 18
-	KindShorten             CommandKind = 19
 	KindSetRules            CommandKind = 20
 	KindSetACL              CommandKind = 21
 	KindRaiseClusterVersion CommandKind = 22
@@ -176,8 +156,6 @@ var commandKindNames = []string{
 	KindBecomeLeader:        "become leader",
 	KindTick:                "tick",
 	KindOpenSession:         "open session",
-	KindTakeOver:            "take over",
-	KindLeave:               "leave",
 	KindEndSession:          "end session",
 	KindSilent:              "silent",
 	KindAlive:               "alive",
@@ -189,8 +167,6 @@ var commandKindNames = []string{
 	KindSetValue:            "set value",
 	KindRevoke:              "revoke",
 	KindRevocationSeen:      "revocation seen",
-	KindLengthen:            "lengthen",
-	KindShorten:             "shorten",
 	KindSetRules:            "set rules",
 	KindSetACL:              "set acl",
 	KindRaiseClusterVersion: "raise cluster version",
@@ -213,8 +189,6 @@ var newCommand = [...]func() Command{
 	KindBecomeLeader:        func() Command { return new(BecomeLeader) },
 	KindTick:                func() Command { return new(Tick) },
 	KindOpenSession:         func() Command { return new(OpenSession) },
-	KindTakeOver:            func() Command { return new(TakeOver) },
-	KindLeave:               func() Command { return new(Leave) },
 	KindEndSession:          func() Command { return new(EndSession) },
 	KindSilent:              func() Command { return new(Silent) },
 	KindAlive:               func() Command { return new(Alive) },
@@ -226,8 +200,6 @@ var newCommand = [...]func() Command{
 	KindSetValue:            func() Command { return new(SetValue) },
 	KindRevoke:              func() Command { return new(Revoke) },
 	KindRevocationSeen:      func() Command { return new(RevocationSeen) },
-	KindLengthen:            func() Command { return new(Lengthen) },
-	KindShorten:             func() Command { return new(Shorten) },
 	KindSetRules:            func() Command { return new(SetRules) },
 	KindSetACL:              func() Command { return new(SetACL) },
 	KindRaiseClusterVersion: func() Command { return new(RaiseClusterVersion) },
@@ -255,10 +227,6 @@ func (x codec) body(v Command) codec {
 		return x.uint(&v.Term)
 	case *OpenSession:
 		return x.openSession(v)
-	case *TakeOver:
-		return x.session(&v.Session).hash(&v.SecretHash).string(&v.Principal).uint(&v.Nonce)
-	case *Leave:
-		return x
 	case *EndSession:
 		return x
 	case *Silent:
@@ -281,10 +249,6 @@ func (x codec) body(v Command) codec {
 		return x.string(&v.Path).token(&v.Token).bool(&v.Now).string(&v.Reason)
 	case *RevocationSeen:
 		return x.uint(&v.Number)
-	case *Lengthen:
-		return x.uint(&v.Term).session(&v.Session).duration(&v.TTL).duration(&v.Grace)
-	case *Shorten:
-		return x.duration(&v.TTL).duration(&v.Grace).uint(&v.Version)
 	case *SetRules:
 		return x.string(&v.Path).byte((*uint8)(&v.Hierarchy)).byte((*uint8)(&v.Policy)).byte((*uint8)(&v.Scheme)).duration(&v.Step).uint(&v.Seed)
 	case *SetACL:
@@ -332,16 +296,12 @@ func (e *Engine) decide(v Command) Result {
 		return e.tick(v)
 	case *OpenSession:
 		return e.openSession(v)
-	case *TakeOver:
-		return e.takeOver(v)
 	case *Silent:
 		return e.silent(v)
 	case *Alive:
 		return e.alive(v)
 	case *ExpireSession:
 		return e.expireSession(v)
-	case *Lengthen:
-		return e.lengthen(v)
 	case *RaiseClusterVersion:
 		return e.raiseClusterVersion(v)
 	case *AcquireLease:
@@ -363,8 +323,6 @@ func (e *Engine) decide(v Command) Result {
 // perform executes a request that its principal may make.
 func (e *Engine) perform(s *session, v Command) Result {
 	switch v := v.(type) {
-	case *Leave:
-		return e.leave(s, v)
 	case *EndSession:
 		return e.endGracefully(s, v)
 	case *Acquire:
@@ -381,8 +339,6 @@ func (e *Engine) perform(s *session, v Command) Result {
 		return e.revoke(s, v)
 	case *RevocationSeen:
 		return e.revocationSeen(s, v)
-	case *Shorten:
-		return e.shorten(s, v)
 	case *SetRules:
 		return e.setRules(s, v)
 	case *SetACL:
@@ -416,8 +372,6 @@ func (*Leased) kept() keptKind { return 0 }
 func (*BecameLeader) kept() keptKind { return 0 }
 
 func (*Opened) kept() keptKind { return 0 }
-
-func (*TakenOver) kept() keptKind { return 0 }
 
 func (*Done) kept() keptKind { return 1 }
 
@@ -480,13 +434,8 @@ func (x codec) keptBody(v Result) codec {
 const (
 	// EventLeadershipBegan: Node, Term.
 	EventLeadershipBegan EventKind = 1
-	// EventSessionOpened: Session, Incarnation, Principal.
+	// EventSessionOpened: Session, Principal.
 	EventSessionOpened EventKind = 2
-	// EventSessionTakenOver: Session, Incarnation.
-	// Incarnation is the new one.
-	EventSessionTakenOver EventKind = 3
-	// EventSessionLeft: Session, Incarnation.
-	EventSessionLeft EventKind = 4
 	// EventSessionJeopardy: Session.
 	// The log has recorded silence for the first time.
 	EventSessionJeopardy EventKind = 5
@@ -547,8 +496,6 @@ const (
 	// EventLeftBehind: Path, Session, Owner, Mode, Token, Reason. The session of a persistent grant
 	// is over, and the grant has no owner any more.
 	EventLeftBehind EventKind = 22
-	// EventTTLChanged: Session, TTL.
-	EventTTLChanged EventKind = 23
 	// EventExtended: Path, Session, Owner, Mode, Token, Until (the new end of the hold).
 	// Only a key can get an earlier end, or none.
 	EventExtended EventKind = 27
@@ -558,33 +505,30 @@ const (
 )
 
 var eventKindNames = []string{
-	EventLeadershipBegan:  "leadership began",
-	EventSessionOpened:    "session opened",
-	EventSessionTakenOver: "session taken over",
-	EventSessionLeft:      "session left",
-	EventSessionJeopardy:  "session jeopardy",
-	EventSessionAlive:     "session alive",
-	EventSessionExpired:   "session expired",
-	EventSessionEnded:     "session ended",
-	EventSessionGone:      "session gone",
-	EventQueued:           "queued",
-	EventGranted:          "granted",
-	EventReentered:        "reentered",
-	EventLeftOnce:         "left once",
-	EventGrantEnded:       "grant ended",
-	EventWaitEnded:        "wait ended",
-	EventClosed:           "closed",
-	EventReopened:         "reopened",
-	EventConverted:        "converted",
-	EventValueSet:         "value set",
-	EventValueCleared:     "value cleared",
-	EventRulesSet:         "rules set",
-	EventACLSet:           "rights set",
-	EventRevoking:         "revoking",
-	EventLeftBehind:       "left behind",
-	EventTTLChanged:       "ttl changed",
-	EventExtended:         "extended",
-	EventRoutesSet:        "routes set",
+	EventLeadershipBegan: "leadership began",
+	EventSessionOpened:   "session opened",
+	EventSessionJeopardy: "session jeopardy",
+	EventSessionAlive:    "session alive",
+	EventSessionExpired:  "session expired",
+	EventSessionEnded:    "session ended",
+	EventSessionGone:     "session gone",
+	EventQueued:          "queued",
+	EventGranted:         "granted",
+	EventReentered:       "reentered",
+	EventLeftOnce:        "left once",
+	EventGrantEnded:      "grant ended",
+	EventWaitEnded:       "wait ended",
+	EventClosed:          "closed",
+	EventReopened:        "reopened",
+	EventConverted:       "converted",
+	EventValueSet:        "value set",
+	EventValueCleared:    "value cleared",
+	EventRulesSet:        "rules set",
+	EventACLSet:          "rights set",
+	EventRevoking:        "revoking",
+	EventLeftBehind:      "left behind",
+	EventExtended:        "extended",
+	EventRoutesSet:       "routes set",
 }
 
 const (
@@ -648,8 +592,6 @@ const (
 	ReasonSessionUnknown Reason = 1
 	// ReasonSessionExpired: The session has expired or ended, and its grants are being released.
 	ReasonSessionExpired Reason = 2
-	// ReasonSessionSuperseded: A newer incarnation has taken over the session.
-	ReasonSessionSuperseded Reason = 3
 	// ReasonNotYours: The secret or the principal does not match the session.
 	ReasonNotYours Reason = 4
 	// ReasonSequenceAcknowledged: The client has acknowledged the response to this sequence number. It is never executed again.
@@ -672,8 +614,6 @@ const (
 	ReasonResourceExhausted Reason = 13
 	// ReasonInvalid: The request is invalid. The detail says why.
 	ReasonInvalid Reason = 14
-	// ReasonTakeoverWait: The session was taken over recently, so its grants cannot be weakened yet. Retry later.
-	ReasonTakeoverWait Reason = 15
 	// ReasonStaleTerm: The command of the service belongs to another leadership.
 	ReasonStaleTerm Reason = 16
 	// ReasonUpgradeConflict: Another holder waits for a conversion, and each would wait for the other.
@@ -700,8 +640,6 @@ const (
 	ReasonRevoked Reason = 20
 	// ReasonNoGrant: The token to be revoked does not belong to an existing grant.
 	ReasonNoGrant Reason = 21
-	// ReasonTTLChanged: The TTL has changed since the version that the request names.
-	ReasonTTLChanged Reason = 22
 	// ReasonForbidden: The session's principal lacks a right. The detail names it.
 	ReasonForbidden Reason = 30
 	// ReasonLockout: The access control list would leave nobody to change it, or take that right from the caller.
@@ -731,7 +669,6 @@ const (
 var reasonNames = []string{
 	ReasonSessionUnknown:       "session unknown",
 	ReasonSessionExpired:       "session expired",
-	ReasonSessionSuperseded:    "session superseded",
 	ReasonNotYours:             "not yours",
 	ReasonSequenceAcknowledged: "sequence acknowledged",
 	ReasonSequenceWindow:       "sequence window",
@@ -743,7 +680,6 @@ var reasonNames = []string{
 	ReasonAlreadyWaiting:       "already waiting",
 	ReasonResourceExhausted:    "resource exhausted",
 	ReasonInvalid:              "invalid",
-	ReasonTakeoverWait:         "takeover wait",
 	ReasonStaleTerm:            "stale term",
 	ReasonUpgradeConflict:      "upgrade conflict",
 	ReasonDeadlock:             "deadlock",
@@ -756,7 +692,6 @@ var reasonNames = []string{
 	ReasonNotExclusive:         "not exclusive",
 	ReasonRevoked:              "revoked",
 	ReasonNoGrant:              "no grant",
-	ReasonTTLChanged:           "ttl changed",
 	ReasonForbidden:            "forbidden",
 	ReasonLockout:              "lockout",
 	ReasonQuota:                "quota",

@@ -17,7 +17,7 @@ func TestPasswordsChangeOnlyWhenTheyAreNamed(t *testing.T) {
 		list.Passwords = changes
 		sequence++
 		batch, err := DecodeBatch(AppendBatch(nil, Batch{Time: e.Time(), Commands: []Command{
-			&SetACL{Request: Request{Session: 2, Incarnation: 1, Sequence: sequence}, List: list, Version: version},
+			&SetACL{Request: Request{Session: 2, Sequence: sequence}, List: list, Version: version},
 		}}))
 		require.NoError(t, err)
 		first, digest := e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: batch}).Results[0], e.Digest()

@@ -27,6 +27,5 @@ func (e *Engine) leaveBehind(s *session, path string, token Token, reason EndRea
 	})
 	g.session = 0
 	g.owner = 0
-	g.incarnation = 0
 	return true
 }

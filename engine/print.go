@@ -51,7 +51,6 @@ func (ev Event) String() string {
 	p.mode(ev.Mode)
 	p.number("permits", uint64(ev.Permits))
 	p.number("session", uint64(ev.Session))
-	p.number("incarnation", uint64(ev.Incarnation))
 	p.number("owner", uint64(ev.Owner))
 	p.number("token", uint64(ev.Token))
 	p.number("previous", uint64(ev.Previous))
@@ -62,7 +61,6 @@ func (ev Event) String() string {
 	p.duration("until", time.Duration(ev.Until))
 	p.number("age", ev.Age)
 	p.number("revocation", ev.Revocation)
-	p.duration("ttl", ev.TTL)
 	p.number("term", ev.Term)
 	p.text(ev.Name)
 	if ev.Value != nil {
@@ -206,15 +204,7 @@ func (a *BecameLeader) String() string {
 }
 
 func (a *Opened) String() string {
-	return fmt.Sprintf("opened session=%d incarnation=%d ttl=%v grace=%v", a.Session, a.Incarnation, a.TTL, a.Grace)
-}
-
-func (a *TakenOver) String() string {
-	var p printer
-	p.word("taken over incarnation=%d", a.Incarnation)
-	p.number("last sequence", a.LastSequence)
-	p.duration("takeover_wait", a.TakeoverWait)
-	return p.String()
+	return fmt.Sprintf("opened session=%d ttl=%v grace=%v", a.Session, a.TTL, a.Grace)
 }
 
 func (a *Done) String() string { return "done" }

@@ -109,7 +109,7 @@ func (w *world) command(t *rapid.T) Command {
 		return w.keysOne(t)
 	}
 	if pick(t, 9, "other") == 0 {
-		return w.otherOne(t, term)
+		return w.otherOne(t)
 	}
 	switch {
 	case kind < 3:
@@ -143,15 +143,7 @@ func (w *world) command(t *rapid.T) Command {
 		return &Alive{Term: term, Session: w.someSession(t)}
 	case kind < 87:
 		return &ExpireSession{Term: term, Session: w.someSession(t)}
-	case kind < 91:
-		c := &TakeOver{Session: w.someSession(t), Principal: "p", Nonce: uint64(1 + pick(t, 12, "nonce"))}
-		if s := w.find(c.Session); s != nil && pick(t, 9, "wrong") > 0 {
-			c.SecretHash = s.secretHash
-		}
-		return c
 	case kind < 94:
-		return &Leave{w.header(t)}
-	case kind < 97:
 		return &EndSession{w.header(t)}
 	default:
 		return &BecomeLeader{Node: "n", Term: term}
@@ -188,18 +180,14 @@ func (w *world) header(t *rapid.T) Request {
 	id := w.someSession(t)
 	s := w.find(id)
 	if s == nil {
-		return Request{Session: id, Incarnation: 1, Sequence: 1}
+		return Request{Session: id, Sequence: 1}
 	}
 	q := max(w.next[id], s.lastSequence) + 1
-	r := Request{Session: id, Incarnation: s.incarnation, Sequence: q}
+	r := Request{Session: id, Sequence: q}
 	switch pick(t, 20, "header") {
 	case 0:
 		r.Sequence = uint64(1 + pick(t, int(q)+70, "sequence"))
 	case 1:
-		r.Incarnation--
-	case 2:
-		r.Incarnation++
-	case 3:
 		r.Sequence += ReplyWindow + s.ackedThrough - min(q, ReplyWindow+s.ackedThrough) // the last sequence in the window
 	}
 	w.next[id] = max(q, min(r.Sequence, q+3))
@@ -335,7 +323,7 @@ func (w *world) goodHeader(id SessionID) Request {
 	s := w.find(id)
 	q := max(w.next[id], s.lastSequence) + 1
 	w.next[id] = q
-	return Request{Session: id, Incarnation: s.incarnation, Sequence: q, AckedThrough: max(s.ackedThrough, q-min(q, 5))}
+	return Request{Session: id, Sequence: q, AckedThrough: max(s.ackedThrough, q-min(q, 5))}
 }
 
 // entry draws the next entry. The world has not applied the earlier commands of the same entry, so

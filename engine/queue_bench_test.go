@@ -30,7 +30,7 @@ func newDesk(tb testing.TB, sessions int, rules SetRules) *desk {
 func (d *desk) header(session int) Request {
 	d.sequence[session]++
 	q := d.sequence[session]
-	return Request{Session: SessionID(session + 1), Incarnation: 1, Sequence: q, AckedThrough: q - 1, SeenThrough: d.seen}
+	return Request{Session: SessionID(session + 1), Sequence: q, AckedThrough: q - 1, SeenThrough: d.seen}
 }
 
 func (d *desk) do(c Command) Result {

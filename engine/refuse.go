@@ -71,8 +71,6 @@ func detail(reason Reason, limit string) string {
 		return "the service does not know the session; it ended long ago or never existed: open a new one"
 	case ReasonSessionExpired:
 		return "the session has ended, and its locks are being released: open a new one"
-	case ReasonSessionSuperseded:
-		return "another process has taken over the session, or this process has left it: open a new one"
 	case ReasonNotYours:
 		return "the session belongs to another principal, or the secret is wrong: use the certificate and secret with which it was opened"
 	case ReasonSequenceAcknowledged:
@@ -102,8 +100,6 @@ func detail(reason Reason, limit string) string {
 		}
 	case ReasonInvalid:
 		return cmp.Or(limit, "the request is not valid")
-	case ReasonTakeoverWait:
-		return "the process that was taken over may still consider its grants valid: try again later"
 	case ReasonStaleTerm:
 		return "the command was proposed in an earlier term"
 	case ReasonUpgradeConflict:
@@ -151,8 +147,6 @@ func detail(reason Reason, limit string) string {
 		return "the namespace is spread over clusters, so it has no lock and no value itself: use a path below it"
 	case ReasonLockout, ReasonRoutes:
 		return limit
-	case ReasonTTLChanged:
-		return "the session's TTL has changed in the meantime: use the new one"
 	case ReasonLeaseUnknown:
 		return "no lease has this secret; it ended some time ago or never existed: the lock is not yours"
 	case ReasonLeaseEnded:

@@ -11,12 +11,6 @@ func (e *Engine) release(s *session, c *Release) Result {
 	if !found {
 		return e.refuse(ReasonNotHolder)
 	}
-	// No earlier process can consider a grant valid that the current incarnation requested.
-	if g.incarnation != s.incarnation {
-		if refusal := e.underTakeoverWait(s); refusal != nil {
-			return refusal
-		}
-	}
 	if g.count == 1 {
 		e.endGrant(c.Path, g.token, EndReleased)
 		return &Released{Position: e.position()}

@@ -29,22 +29,15 @@ func FirstToken(epoch uint64) Token { return Token(epoch) * TokensPerEpoch }
 // EpochOf returns the epoch to which a token belongs in a restored cluster.
 func EpochOf(t Token) uint64 { return uint64(t / TokensPerEpoch) }
 
-// Promises bounds what the holders in a saved state may have been promised after it was saved.
-type Promises struct {
-	// Lengthening is the factor by which a leader may have lengthened the TTL that a client asked for.
-	Lengthening int
-	// Hold is how far a lease may have been extended, even if it had never asked for as much. It is at most MaxHold.
-	Hold time.Duration
-}
-
 // Renew turns the state into the first state of a later epoch and returns it. The engine and its other
 // views must not be used any more. Renew returns ErrEpoch, wrapped, if the epoch cannot follow this one.
 //
 // The clients of the old epoch cannot continue their sessions. Their grants stay until the sessions
-// expire, after the longest TTL that they may have had: by then, no client considers an old grant valid.
+// expire, after a full TTL: by then, no client considers an old grant valid. Leases stay for at least
+// keepLeases (at most MaxHold), because they may have been extended after the state was saved.
 // Sessions without grants and all waiting requests are gone. Persistent grants, values and rules stay.
 // Every later grant excludes all tokens of earlier epochs. No leadership has begun in the new epoch yet.
-func (e *Engine) Renew(epoch uint64, promised Promises) (*View, error) {
+func (e *Engine) Renew(epoch uint64, keepLeases time.Duration) (*View, error) {
 	after := FirstToken(epoch) - 1
 	if epoch <= e.epoch || epoch > MaxEpoch || after < e.lastToken {
 		return nil, fmt.Errorf("%w: epoch %d cannot follow epoch %d, whose last token is %d", ErrEpoch, epoch, e.epoch, e.lastToken)
@@ -52,9 +45,8 @@ func (e *Engine) Renew(epoch uint64, promised Promises) (*View, error) {
 	var gone []SessionID
 	for id, s := range e.sessions.All() {
 		if s.lease != nil {
-			e.carryOverLease(s, promised.Hold)
+			e.carryOverLease(s, keepLeases)
 		} else {
-			s.lengthenFully(promised.Lengthening)
 			s.enterNewEpoch(epoch)
 			e.keepHolds(s, s.ttl) // they may have been extended, but no grant is valid for longer than its session
 		}
@@ -86,15 +78,6 @@ func (e *Engine) Renew(epoch uint64, promised Promises) (*View, error) {
 	e.federation = e.federation.unconfirm(after + 1)
 	e.leadership = Leadership{}
 	return e.View(), nil
-}
-
-// lengthenFully gives a session the longest TTL that a leader with this factor could have given it.
-func (s *session) lengthenFully(factor int) {
-	times := min(time.Duration(factor), MaxTTL/s.openTTL)
-	if s.openTTL*times > s.ttl {
-		s.ttl, s.grace = s.openTTL*times, s.openGrace*times
-		s.ttlVersion++
-	}
 }
 
 // enterNewEpoch leaves a session to its expiry. The client may have sent heartbeats after the state was

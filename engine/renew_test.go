@@ -12,7 +12,7 @@ import (
 
 // renewed returns an engine that was restored from a state of an earlier epoch.
 func renewed(t require.TestingT, e *Engine, epoch uint64) *Engine {
-	view, err := e.Renew(epoch, Promises{Lengthening: 4, Hold: time.Minute})
+	view, err := e.Renew(epoch, time.Minute)
 	require.NoError(t, err)
 	var b bytes.Buffer
 	require.NoError(t, view.WriteSnapshot(&b))
@@ -59,7 +59,7 @@ func TestProp_RenewedStateIsValidAndExcludesTheOldOne(t *testing.T) {
 		for i, path := range []string{"/a", "/b", "/a/b", "/new"} {
 			sequence := uint64(i + 1)
 			granted, ok := apply(&Acquire{
-				Request: Request{Session: opened.Session, Incarnation: 1, Sequence: sequence}, Owner: OwnerID(sequence), Path: path, Mode: Shared,
+				Request: Request{Session: opened.Session, Sequence: sequence}, Owner: OwnerID(sequence), Path: path, Mode: Shared,
 			})[0].(*Granted)
 			if ok {
 				assert.GreaterOrEqual(t, granted.Grant.Token, FirstToken(6))
@@ -75,7 +75,7 @@ func TestClientsOfTheOldEpochCannotContinueTheirSessions(t *testing.T) {
 	secret := [32]byte{7}
 	e.Apply(Entry{Index: 1, Term: 1, Batch: Batch{Time: 1, Commands: []Command{
 		&OpenSession{SecretHash: secret, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "p"},
-		&Acquire{Request: Request{Session: 1, Incarnation: 1, Sequence: 1}, Owner: 1, Path: "/a", Mode: Exclusive},
+		&Acquire{Request: Request{Session: 1, Sequence: 1}, Owner: 1, Path: "/a", Mode: Exclusive},
 		&Silent{Term: 1, Session: 1, Observed: 9 * time.Second},
 	}}})
 	next := renewed(t, e, 2)
@@ -83,22 +83,22 @@ func TestClientsOfTheOldEpochCannotContinueTheirSessions(t *testing.T) {
 	require.True(t, found)
 	assert.Zero(t, s.Silence, "the client may have sent heartbeats since")
 	assert.Equal(t, SessionAlive, s.State)
-	result := next.Apply(Entry{
-		Index: 2, Term: 1, Batch: Batch{Commands: []Command{&TakeOver{Session: 1, SecretHash: secret, Principal: "p", Nonce: 1}}},
-	}).Results[0]
-	assert.Equal(t, ReasonNotYours, result.(*Refused).Reason)
+	assert.NotEqual(t, secret, s.SecretHash, "the old secret must not bind the session")
+	retry := &OpenSession{SecretHash: secret, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "p"}
+	result := next.Apply(Entry{Index: 2, Term: 1, Batch: Batch{Commands: []Command{retry}}}).Results[0]
+	assert.NotEqual(t, s.ID, result.(*Opened).Session)
 }
 
 func TestEpochsOnlyGoForward(t *testing.T) {
 	for name, epoch := range map[string]uint64{"the same": 7, "an earlier one": 6, "beyond the last": MaxEpoch + 1} {
 		t.Run(name, func(t *testing.T) {
-			_, err := lived(t).Renew(epoch, Promises{})
+			_, err := lived(t).Renew(epoch, 0 /* keepLeases */)
 			require.ErrorIs(t, err, ErrEpoch)
 		})
 	}
 	e := lived(t)
 	e.lastToken = FirstToken(9)
-	_, err := e.Renew(9, Promises{})
+	_, err := e.Renew(9, 0 /* keepLeases */)
 	require.ErrorIs(t, err, ErrEpoch, "it would repeat tokens")
 }
 
@@ -106,7 +106,7 @@ func TestNewEpochKeepsWhatMayHaveBeenPromised(t *testing.T) {
 	e := New(DefaultConfig(1))
 	e.Apply(Entry{Index: 1, Term: 1, Batch: Batch{Time: 1, Commands: []Command{
 		&OpenSession{SecretHash: [32]byte{1}, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "p"},
-		&Acquire{Request: Request{Session: 1, Incarnation: 1, Sequence: 1}, Owner: 1, Path: "/timed", Mode: Exclusive, Hold: time.Hour},
+		&Acquire{Request: Request{Session: 1, Sequence: 1}, Owner: 1, Path: "/timed", Mode: Exclusive, Hold: time.Hour},
 		&AcquireLease{SecretHash: [32]byte{2}, Principal: "p", Path: "/extended", Mode: Exclusive, Hold: time.Second},
 		&ExtendLease{SecretHash: [32]byte{2}, Principal: "p", Hold: time.Hour},
 	}}})
@@ -116,11 +116,11 @@ func TestNewEpochKeepsWhatMayHaveBeenPromised(t *testing.T) {
 	for _, epoch := range []uint64{2, 3} { // a second restore adds nothing
 		e = renewed(t, e, epoch)
 		s, _ := e.Session(1)
-		assert.Equal(t, 40*time.Second, s.TTL)
+		assert.Equal(t, 10*time.Second, s.TTL)
 		left := map[string]time.Duration{}
 		for l := range e.View().Locks("/", "") {
 			left[l.Path] = l.Holders[0].Until.Sub(e.Time())
 		}
-		assert.Equal(t, map[string]time.Duration{"/timed": 40 * time.Second, "/extended": time.Hour, "/short": time.Minute}, left)
+		assert.Equal(t, map[string]time.Duration{"/timed": 10 * time.Second, "/extended": time.Hour, "/short": time.Minute}, left)
 	}
 }

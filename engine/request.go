@@ -60,13 +60,6 @@ func (e *Engine) admit(r *Request, fingerprint uint64) (*session, Result) {
 	if refusal != nil {
 		return nil, refusal
 	}
-	if r.Incarnation < s.incarnation {
-		probe.Reached(probe.EngineRefusedAnOldProcess)
-		return nil, e.refuse(ReasonSessionSuperseded)
-	}
-	if r.Incarnation > s.incarnation {
-		return nil, e.invalid("the incarnation does not exist yet")
-	}
 	s = e.touchSession(s)
 	e.acknowledge(s, r)
 	if r.Sequence <= s.ackedThrough {
@@ -86,9 +79,6 @@ func (e *Engine) admit(r *Request, fingerprint uint64) (*session, Result) {
 		}
 		probe.Reached(probe.EngineAnsweredAgain)
 		return nil, kept.result
-	}
-	if s.left {
-		return nil, e.refuse(ReasonSessionSuperseded)
 	}
 	return s, nil
 }

@@ -163,9 +163,6 @@ func (e *Engine) restoreSession(data []byte, share uint64) error {
 	if s.state == SessionExpired {
 		e.ending.Insert(0, s.id, struct{}{})
 	}
-	if s.takeoverWaitFresh {
-		e.fresh = append(e.fresh, s.id)
-	}
 	return nil
 }
 

@@ -23,31 +23,13 @@ type BecameLeader struct {
 //
 //lockstep:answer 0
 type Opened struct {
-	Session     SessionID
-	Incarnation uint32
-	TTL         time.Duration
-	Grace       time.Duration
-	TTLVersion  uint64
-	Position    Position
+	Session  SessionID
+	TTL      time.Duration
+	Grace    time.Duration
+	Position Position
 }
 
-// TakenOver answers TakeOver.
-//
-//lockstep:answer 0
-type TakenOver struct {
-	Incarnation uint32
-	TTL         time.Duration
-	Grace       time.Duration
-	TTLVersion  uint64
-	Position    Position
-	// LastSequence is the highest sequence used by earlier incarnations.
-	LastSequence uint64
-	// TakeoverWait is how long, from now on, the engine will refuse requests that weaken grants.
-	TakeoverWait time.Duration
-}
-
-// Done answers Tick, Leave, EndSession, Silent, Alive, ExpireSession, Lengthen,
-// Shorten and RevocationSeen.
+// Done answers Tick, EndSession, Silent, Alive, ExpireSession and RevocationSeen.
 //
 //lockstep:answer 1
 type Done struct{ Position Position }

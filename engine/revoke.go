@@ -75,12 +75,6 @@ func (e *Engine) revocationSeen(s *session, c *RevocationSeen) Result {
 	path, _ := s.own.grants.Get(token)
 	l, _ := e.findLock(path)
 	g, _ := l.holders.get(token)
-	// No earlier process can consider a grant valid that the current incarnation requested.
-	if g.incarnation != s.incarnation {
-		if refusal := e.underTakeoverWait(s); refusal != nil {
-			return refusal
-		}
-	}
 	e.endGrant(path, token, g.revocationReason)
 	return &Done{Position: e.position()}
 }

@@ -46,11 +46,10 @@ type scenario struct {
 }
 
 type scenarioSession struct {
-	id          SessionID
-	incarnation uint32
-	sequence    uint64
-	secret      [32]byte
-	principal   string
+	id        SessionID
+	sequence  uint64
+	secret    [32]byte
+	principal string
 }
 
 func newScenario(t *testing.T) *scenario {
@@ -118,20 +117,12 @@ func (s *scenario) command(w words) Command {
 		return &RaiseClusterVersion{Term: w.number("term", s.term), Version: ClusterVersion(w.number("to", uint64(MaxClusterVersion)))}
 	case "open":
 		return s.open(w)
-	case "take-over":
-		ss := s.session(w)
-		return &TakeOver{
-			Session: SessionID(w.number("session", uint64(ss.id))), SecretHash: sha256.Sum256([]byte(w.text("secret", w.name(1)))),
-			Principal: w.text("principal", ss.principal), Nonce: w.number("nonce", 1),
-		}
 	case "silent":
 		return &Silent{Term: w.number("term", s.term), Session: s.session(w).id, Observed: w.duration("for", time.Second)}
 	case "alive":
 		return &Alive{Term: w.number("term", s.term), Session: s.session(w).id}
 	case "expire":
 		return &ExpireSession{Term: w.number("term", s.term), Session: SessionID(w.number("session", uint64(s.session(w).id)))}
-	case "leave":
-		return &Leave{s.header(w)}
 	case "end":
 		return &EndSession{s.header(w)}
 	case "acquire":
@@ -161,8 +152,10 @@ func (s *scenario) command(w words) Command {
 		}
 		_, c.Checked = w.options["version"]
 		return c
-	case "revoke", "revocation-seen", "lengthen", "shorten":
-		return s.revocationOrTTL(w)
+	case "revoke":
+		return &Revoke{Request: s.header(w), Path: w.name(2), Token: Token(w.number("token", 0)), Now: w.has("now"), Reason: w.text("reason", "")}
+	case "revocation-seen":
+		return &RevocationSeen{Request: s.header(w), Number: w.number("number", 0)}
 	case "lease", "extend-lease", "release-lease":
 		return s.lease(w)
 	case "keys":
@@ -203,7 +196,7 @@ func (s *scenario) session(w words) *scenarioSession {
 	if ss, known := s.sessions[w.name(1)]; known {
 		return ss
 	}
-	return &scenarioSession{id: 999, incarnation: 1, principal: w.name(1)}
+	return &scenarioSession{id: 999, principal: w.name(1)}
 }
 
 func (s *scenario) header(w words) Request {
@@ -211,7 +204,7 @@ func (s *scenario) header(w words) Request {
 	q := w.number("seq", ss.sequence+1)
 	ss.sequence = max(ss.sequence, q)
 	return Request{
-		Session: SessionID(w.number("session", uint64(ss.id))), Incarnation: uint32(w.number("incarnation", uint64(ss.incarnation))),
+		Session:  SessionID(w.number("session", uint64(ss.id))),
 		Sequence: q, AckedThrough: w.number("acked", 0), SeenThrough: w.position("seen"),
 	}
 }
@@ -272,22 +265,6 @@ func (s *scenario) rules(w words) Command {
 	return c
 }
 
-func (s *scenario) revocationOrTTL(w words) Command {
-	s.t.Helper()
-	ttl := w.duration("ttl", 0)
-	grace := w.duration("grace", ttl*2/5)
-	switch w.name(0) {
-	case "revoke":
-		return &Revoke{Request: s.header(w), Path: w.name(2), Token: Token(w.number("token", 0)), Now: w.has("now"), Reason: w.text("reason", "")}
-	case "revocation-seen":
-		return &RevocationSeen{Request: s.header(w), Number: w.number("number", 0)}
-	case "lengthen":
-		return &Lengthen{Term: w.number("term", s.term), Session: s.session(w).id, TTL: ttl, Grace: grace}
-	default:
-		return &Shorten{Request: s.header(w), TTL: ttl, Grace: grace, Version: w.number("version", 0)}
-	}
-}
-
 func (s *scenario) wait(w words) Waiting {
 	if w.text("wait", "") == "forever" {
 		return WaitForever
@@ -323,16 +300,13 @@ func (s *scenario) apply(commands ...Command) string {
 
 // learn records what a client would learn from an answer.
 func (s *scenario) learn(c Command, r Result) {
+	opened, ok := r.(*Opened)
+	if !ok {
+		return
+	}
 	for _, ss := range s.sessions {
-		switch r := r.(type) {
-		case *Opened:
-			if open, ok := c.(*OpenSession); ok && open.SecretHash == ss.secret && ss.id == 0 {
-				ss.id, ss.incarnation = r.Session, r.Incarnation
-			}
-		case *TakenOver:
-			if c.(*TakeOver).Session == ss.id {
-				ss.incarnation = r.Incarnation
-			}
+		if c.(*OpenSession).SecretHash == ss.secret && ss.id == 0 {
+			ss.id = opened.Session
 		}
 	}
 }
@@ -471,12 +445,8 @@ func (s *scenario) printSession(b *strings.Builder, id SessionID) {
 		b.WriteString("gone\n")
 		return
 	}
-	fmt.Fprintf(b, "%v incarnation=%d silence=%v grants=%d waiters=%d changed=%v last sequence=%d\n",
-		info.State, info.Incarnation, info.Silence, info.Grants, info.Waiters, info.GrantsChanged, info.LastSequence)
-	if info.TTLVersion > 0 {
-		fmt.Fprintf(b, "  ttl=%v grace=%v version=%d, opened with ttl=%v grace=%v\n",
-			info.TTL, info.Grace, info.TTLVersion, info.OpenTTL, info.OpenGrace)
-	}
+	fmt.Fprintf(b, "%v silence=%v grants=%d waiters=%d changed=%v last sequence=%d\n",
+		info.State, info.Silence, info.Grants, info.Waiters, info.GrantsChanged, info.LastSequence)
 	for _, m := range e.SessionRevocations(id, 100) {
 		fmt.Fprintf(b, "  is to let go: revocation=%d token=%d\n", m.Number, m.Token)
 	}

@@ -14,25 +14,18 @@ import (
 // session is the record of a session, or of a lease.
 type session struct {
 	record
-	id          SessionID
-	incarnation uint32
-	state       SessionState
+	id    SessionID
+	state SessionState
 	// ended is set if the client ended the session; only with SessionExpired.
 	ended bool
-	// left is set if the incarnation's process considers no grant valid any more.
-	left bool
 	// lost is why a lease lost its wait or the first of its grants, or 0. It is stored here because it fits into padding.
 	lost       EndReason
+	dirty      uint32
 	secretHash [32]byte
 	// client has the principal and the label. Events share it.
-	client *Client
-	ttl    time.Duration
-	grace  time.Duration
-	// ttlVersion counts the changes of ttl and grace. Their initial values were openTTL and
-	// openGrace.
-	ttlVersion uint64
-	openTTL    time.Duration
-	openGrace  time.Duration
+	client     *Client
+	ttl        time.Duration
+	grace      time.Duration
 	silence    time.Duration
 	opened     Position
 	openedTime LogTime
@@ -40,17 +33,6 @@ type session struct {
 	within *[]Outer
 	// grantsChanged is the position of the last change to the grants.
 	grantsChanged Position
-
-	// takenOver is set after a take-over from a process that may still consider grants valid.
-	// takeoverWaitFrom is the log time of the last such take-over.
-	takeoverWaitFrom LogTime
-	takenOver        bool
-	// takeoverWaitFresh is set until an entry with a later stamp arrives. The takeover wait starts
-	// with that entry.
-	takeoverWaitFresh bool
-	dirty             uint32
-	// takeOvers holds the last take-overs, oldest first.
-	takeOvers []takeOver
 
 	lastSequence uint64
 	ackedThrough uint64
@@ -78,15 +60,6 @@ type session struct {
 	own *holdings
 	// user tracks the principal's usage.
 	user *user
-}
-
-// takeOver records a take-over, so that retries with the same nonce have no further effect.
-type takeOver struct {
-	nonce       uint64
-	incarnation uint32
-	position    Position
-	// lastSequence is the highest sequence used by earlier incarnations.
-	lastSequence uint64
 }
 
 // reply is an answer kept for retries.
@@ -237,7 +210,6 @@ func (s *session) clone(generation uint64) *session {
 	if s.lease != nil {
 		c.lease = new(*s.lease)
 	}
-	c.takeOvers = slices.Clone(s.takeOvers)
 	c.replies = slices.Clone(s.replies)
 	c.endedWaits = slices.Clone(s.endedWaits)
 	c.ages = slices.Clone(s.ages)
@@ -282,19 +254,14 @@ func (s *session) becomeExpired(ended bool) {
 func (s *session) info() SessionInfo {
 	return SessionInfo{
 		ID:            s.id,
-		Incarnation:   s.incarnation,
 		State:         s.state,
 		Ended:         s.ended,
-		Left:          s.left,
 		Lease:         s.lease != nil,
 		Principal:     s.client.Principal,
 		Label:         s.client.Label,
 		SecretHash:    s.secretHash,
 		TTL:           s.ttl,
 		Grace:         s.grace,
-		TTLVersion:    s.ttlVersion,
-		OpenTTL:       s.openTTL,
-		OpenGrace:     s.openGrace,
 		Silence:       s.silence,
 		Grants:        s.grants,
 		Waiters:       s.waiters,

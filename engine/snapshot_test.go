@@ -31,7 +31,7 @@ func lived(t require.TestingT) *Engine {
 	q := map[SessionID]uint64{}
 	h := func(id SessionID) Request {
 		q[id]++
-		return Request{Session: id, Incarnation: 1, Sequence: q[id]}
+		return Request{Session: id, Sequence: q[id]}
 	}
 	apply := func(at time.Duration, commands ...Command) {
 		for _, r := range e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: LogTime(at), Commands: commands}}).Results {
@@ -59,10 +59,9 @@ func lived(t require.TestingT) *Engine {
 		&SetValue{Request: h(3), Path: "/v", Data: "kept"},
 	)
 	apply(2*time.Second, &Tick{Term: 1})
-	apply(2*time.Second, &Leave{h(3)}, &TakeOver{Session: 1, SecretHash: [32]byte{1}, Principal: "p", Nonce: 5})
 	for i := range 4 {
 		apply(3*time.Second, &Acquire{
-			Request: Request{Session: 1, Incarnation: 2, Sequence: uint64(10 + i), AckedThrough: 4},
+			Request: Request{Session: 1, Sequence: uint64(10 + i), AckedThrough: 4},
 			Owner:   9, Path: fmt.Sprintf("/d/%d", i), Mode: Exclusive,
 		})
 	}
@@ -81,9 +80,9 @@ func governed(t require.TestingT) *Engine {
 		Revoked: []rights.Revoked{{Principal: "t", Before: 1 << 30}},
 	}
 	out := e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: e.Time(), Commands: []Command{
-		&SetACL{Request: Request{Session: 3, Incarnation: 1, Sequence: 20}, List: list},
+		&SetACL{Request: Request{Session: 3, Sequence: 20}, List: list},
 		&OpenSession{SecretHash: [32]byte{9}, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "p"},
-		&SetACL{Request: Request{Session: 2, Incarnation: 1, Sequence: 20}, List: list},
+		&SetACL{Request: Request{Session: 2, Sequence: 20}, List: list},
 	}}})
 	_, version := e.ACL()
 	require.EqualValues(t, 1, version, "%v", out.Results)
@@ -104,9 +103,8 @@ func TestSnapshotWithRightsComesBack(t *testing.T) {
 func raised(t require.TestingT, e *Engine) *Engine {
 	e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: e.Time(), Commands: []Command{
 		&RaiseClusterVersion{Term: 1, Version: MaxClusterVersion},
-		&TakeOver{Session: 3, SecretHash: [32]byte{3}, Principal: "p", Nonce: 1},
 	}}})
-	r := Request{Session: 3, Incarnation: 2, Sequence: 30}
+	r := Request{Session: 3, Sequence: 30}
 	again := r
 	again.Sequence++
 	e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: e.Time(), Commands: []Command{
@@ -190,7 +188,7 @@ func TestSnapshotFormatIsPinned(t *testing.T) {
 func TestObsoleteSnapshotsAreRefused(t *testing.T) {
 	data, err := os.ReadFile("testdata/snapshot_obsolete")
 	require.NoError(t, err)
-	for version := byte(4); version <= 19; version++ { // all that pre-release builds wrote
+	for version := byte(4); version < snapshotVersion; version++ { // all that pre-release builds wrote
 		data[len(snapshotMagic)] = version
 		_, err = Restore(bytes.NewReader(data), Config{})
 		require.ErrorIs(t, err, ErrObsolete)
@@ -368,13 +366,13 @@ func TestLargestRecordsFit(t *testing.T) {
 	top := Position{Index: most, N: 1<<32 - 1}
 	x := writer(nil).holder(&grant{
 		session: most, owner: most, token: most, floor: most, sinceIndex: top.Index, sinceN: top.N, sinceTime: MaxLogTime,
-		mode: Exclusive, count: MaxCount, incarnation: 1<<32 - 1, age: most,
+		mode: Exclusive, count: MaxCount, age: most,
 		rare: &terms{waiter: most, until: MaxLogTime, delay: MaxDelay, permits: MaxPermits, first: most},
 	})
 	assert.Less(t, (1<<17)*len(x.data)+MaxSources*2*lockpath.MaxLinkBytes+1024, maxRecordBytes)
 
 	s := &session{endedWaits: []WaitOutcome{{Waiter: most, Sequence: MaxSequence, Token: most, Reason: EndCancelled, Position: top}}}
-	s.incarnation, s.client = 1, new(Client)
+	s.client = new(Client)
 	with := len(appendSession(nil, s))
 	s.endedWaits = nil
 	outcome := with - len(appendSession(nil, s))

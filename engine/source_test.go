@@ -53,7 +53,7 @@ func TestSourceStaysWithItsRequest(t *testing.T) {
 		return l.Holders[0]
 	}
 	id := do(openOf(1)).(*Opened).Session
-	request := func(n uint64) Request { return Request{Session: id, Incarnation: 1, Sequence: n} }
+	request := func(n uint64) Request { return Request{Session: id, Sequence: n} }
 	acquire := &Acquire{Request: request(1), Owner: 1, Path: "/a", Mode: Shared, Wait: WaitForever, Persistent: true, Source: sourceOf("own")}
 	queued := do(acquire).(*Queued)
 	acquire.Source = sourceOf("retry")

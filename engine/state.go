@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"lockstep/engine/cow"
-	"lockstep/engine/logtime"
 )
 
 // state is everything that is replicated. A copy of it is a View, provided that the engine's
@@ -20,8 +19,7 @@ type state struct {
 	term  uint64
 	time  LogTime
 
-	leadership  Leadership
-	leaderships leaderships
+	leadership Leadership
 
 	// The last number of each counter. Numbers are never reused.
 	lastSession SessionID
@@ -111,27 +109,4 @@ type record struct {
 	generation uint64
 	// sum is the record's fingerprint in the digest. It is valid while dirty is 0.
 	sum uint64
-}
-
-// leaderships remembers the start times of the last leaderships, for takeover waits.
-type leaderships struct {
-	// began is ascending. The first seen elements are set.
-	began [LeadershipsKept]LogTime
-	seen  uint64
-}
-
-func (t *leaderships) add(began LogTime) {
-	if t.seen < LeadershipsKept {
-		t.began[t.seen] = began
-	} else {
-		copy(t.began[:], t.began[1:])
-		t.began[LeadershipsKept-1] = began
-	}
-	t.seen++
-}
-
-// takeoverWait returns the log time at which the takeover wait of a session ends.
-func (t *leaderships) takeoverWait(s *session) LogTime {
-	known := min(t.seen, LeadershipsKept)
-	return logtime.TakeoverWait(s.takeoverWaitFrom, s.ttl, t.began[:known], t.seen == known)
 }

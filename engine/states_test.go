@@ -17,8 +17,6 @@ func says(r Result) string {
 		return "leadership"
 	case *Opened:
 		return "opened"
-	case *TakenOver:
-		return "taken over"
 	case *Done:
 		return "done"
 	case *Granted:
@@ -45,45 +43,32 @@ func says(r Result) string {
 
 // Puts session 1 into each state and tries each command there.
 func TestEverySessionStateAndCommand(t *testing.T) {
-	takeOver := &TakeOver{Session: 1, SecretHash: [32]byte{1}, Principal: "p", Nonce: 1}
-	header := func(incarnation uint32, q uint64) Request {
-		return Request{Session: 1, Incarnation: incarnation, Sequence: q}
-	}
+	header := func(q uint64) Request { return Request{Session: 1, Sequence: q} }
 	// In every state session 1 has acquired /a (token 1) with sequence 1, and has waited for /b,
 	// which session 2 holds, with sequence 2.
 	states := map[string]struct {
-		limits      func(*Limits)
-		incarnation uint32
-		reach       []Command
+		limits func(*Limits)
+		reach  []Command
 	}{
-		"ALIVE":            {nil, 1, nil},
-		"JEOPARDY":         {nil, 1, []Command{&Silent{Term: 1, Session: 1, Observed: time.Second}}},
-		"EXPIRED":          {func(l *Limits) { l.FreedPerEntry = 1 }, 1, []Command{&ExpireSession{Term: 1, Session: 1}}},
-		"EXPIRED by end":   {func(l *Limits) { l.FreedPerEntry = 1 }, 1, []Command{&EndSession{header(1, 9)}}},
-		"gone":             {nil, 1, []Command{&ExpireSession{Term: 1, Session: 1}}},
-		"left":             {nil, 1, []Command{&Leave{header(1, 9)}}},
-		"taken over":       {nil, 2, []Command{takeOver}},
-		"superseded":       {nil, 1, []Command{takeOver}},
-		"taken over, left": {nil, 2, []Command{&Leave{header(1, 9)}, takeOver}},
+		"ALIVE":          {nil, nil},
+		"JEOPARDY":       {nil, []Command{&Silent{Term: 1, Session: 1, Observed: time.Second}}},
+		"EXPIRED":        {func(l *Limits) { l.FreedPerEntry = 1 }, []Command{&ExpireSession{Term: 1, Session: 1}}},
+		"EXPIRED by end": {func(l *Limits) { l.FreedPerEntry = 1 }, []Command{&EndSession{header(9)}}},
+		"gone":           {nil, []Command{&ExpireSession{Term: 1, Session: 1}}},
 	}
-	commands := map[string]func(incarnation uint32) Command{
-		"open":     func(uint32) Command { return openOf(1) },
-		"takeover": func(uint32) Command { return &TakeOver{Session: 1, SecretHash: [32]byte{1}, Principal: "p", Nonce: 2} },
-		"leave":    func(i uint32) Command { return &Leave{header(i, 20)} },
-		"end":      func(i uint32) Command { return &EndSession{header(i, 20)} },
-		"silent":   func(uint32) Command { return &Silent{Term: 1, Session: 1, Observed: time.Second} },
-		"alive":    func(uint32) Command { return &Alive{Term: 1, Session: 1} },
-		"expire":   func(uint32) Command { return &ExpireSession{Term: 1, Session: 1} },
-		"acquire":  func(i uint32) Command { return &Acquire{Request: header(i, 20), Owner: 3, Path: "/c", Mode: Shared} },
-		"release":  func(i uint32) Command { return &Release{Request: header(i, 20), Owner: 1, Path: "/a", Token: 1} },
-		"set":      func(i uint32) Command { return &SetValue{Request: header(i, 20), Path: "/a", Token: 1, Data: "v"} },
-		"cancel":   func(i uint32) Command { return &Cancel{Request: header(i, 20), Target: 2} },
-		"future":   func(i uint32) Command { return &Release{Request: header(i+1, 20), Owner: 1, Path: "/a", Token: 1} },
-		"revoke":   func(i uint32) Command { return &Revoke{Request: header(i, 20), Path: "/b", Token: 2} },
-		"seen":     func(i uint32) Command { return &RevocationSeen{header(i, 20), 1} },
-		"lengthen": func(uint32) Command { return &Lengthen{Term: 1, Session: 1, TTL: time.Minute, Grace: 20 * time.Second} },
-		"shorten":  func(i uint32) Command { return &Shorten{Request: header(i, 20), TTL: MinTTL, Grace: time.Second} },
-		"old term": func(uint32) Command { return &ExpireSession{Term: 2, Session: 1} },
+	commands := map[string]Command{
+		"open":     openOf(1),
+		"end":      &EndSession{header(20)},
+		"silent":   &Silent{Term: 1, Session: 1, Observed: time.Second},
+		"alive":    &Alive{Term: 1, Session: 1},
+		"expire":   &ExpireSession{Term: 1, Session: 1},
+		"acquire":  &Acquire{Request: header(20), Owner: 3, Path: "/c", Mode: Shared},
+		"release":  &Release{Request: header(20), Owner: 1, Path: "/a", Token: 1},
+		"set":      &SetValue{Request: header(20), Path: "/a", Token: 1, Data: "v"},
+		"cancel":   &Cancel{Request: header(20), Target: 2},
+		"revoke":   &Revoke{Request: header(20), Path: "/b", Token: 2},
+		"seen":     &RevocationSeen{header(20), 1},
+		"old term": &ExpireSession{Term: 2, Session: 1},
 	}
 	all := func(answer string) map[string]string {
 		row := map[string]string{}
@@ -98,39 +83,32 @@ func TestEverySessionStateAndCommand(t *testing.T) {
 		return row
 	}
 	living := map[string]string{
-		"open": "opened", "takeover": "taken over", "leave": "done", "end": "done", "silent": "done", "alive": "done",
-		"expire": "done", "acquire": "granted", "release": "released", "cancel": "withdrawn", "set": "value set", "future": "invalid",
-		"revoke": "revoking", "seen": "done", "lengthen": "done", "shorten": "done",
+		"open": "opened", "end": "done", "silent": "done", "alive": "done",
+		"expire": "done", "acquire": "granted", "release": "released", "cancel": "withdrawn", "set": "value set",
+		"revoke": "revoking", "seen": "done",
 	}
-	service := map[string]string{"silent": "done", "alive": "done", "expire": "done", "takeover": "taken over", "lengthen": "done"}
-	superseded := with(with(all("session superseded"), service), map[string]string{"future": "invalid"})
 	want := map[string]map[string]string{
 		"ALIVE":          with(all(""), living),
 		"JEOPARDY":       with(all(""), living),
 		"EXPIRED":        all("session expired"),
 		"EXPIRED by end": all("session expired"),
 		"gone":           with(all("session unknown"), map[string]string{"open": "opened"}),
-		"left":           maps.Clone(superseded),
-		"taken over": with(with(all(""), living),
-			map[string]string{"open": "session superseded", "end": "takeover wait", "release": "takeover wait", "shorten": "takeover wait"}),
-		"superseded":       with(maps.Clone(superseded), map[string]string{"future": "takeover wait"}), // this is the process that took over
-		"taken over, left": with(with(all(""), living), map[string]string{"open": "session superseded"}),
 	}
 	for state, s := range states {
 		for name, command := range commands {
 			t.Run(state+"/"+name, func(t *testing.T) {
 				tr := newTrial(t, s.limits)
-				tr.fine(tr.do(&Acquire{Request: header(1, 1), Owner: 1, Path: "/a", Mode: Exclusive}))
+				tr.fine(tr.do(&Acquire{Request: header(1), Owner: 1, Path: "/a", Mode: Exclusive}))
 				tr.fine(tr.do(&Acquire{Request: tr.request(2), Owner: 1, Path: "/b", Mode: Exclusive}))
-				tr.fine(tr.do(&Acquire{Request: header(1, 2), Owner: 1, Path: "/b", Mode: Exclusive, Wait: WaitForever}))
+				tr.fine(tr.do(&Acquire{Request: header(2), Owner: 1, Path: "/b", Mode: Exclusive, Wait: WaitForever}))
 				// Three more locks to free, so that EXPIRED lasts beyond the next entry.
 				for i := range uint64(3) {
-					tr.fine(tr.do(&Acquire{Request: header(1, 3+i), Owner: OwnerID(i + 10), Path: "/z", Mode: Shared}))
+					tr.fine(tr.do(&Acquire{Request: header(3 + i), Owner: OwnerID(i + 10), Path: "/z", Mode: Shared}))
 				}
 				for _, c := range s.reach {
 					tr.fine(tr.do(c))
 				}
-				assert.Equal(t, want[state][name], says(tr.do(command(s.incarnation))))
+				assert.Equal(t, want[state][name], says(tr.do(command)))
 			})
 		}
 	}
@@ -139,7 +117,7 @@ func TestEverySessionStateAndCommand(t *testing.T) {
 // Puts the lock /a into each state and lets session 1, owner 1, try each command.
 func TestEveryLockStateAndCommand(t *testing.T) {
 	const late = 5 * time.Second
-	r := func(id SessionID, q uint64) Request { return Request{Session: id, Incarnation: 1, Sequence: q} }
+	r := func(id SessionID, q uint64) Request { return Request{Session: id, Sequence: q} }
 	acquire := func(id SessionID, q uint64, m Mode, w Waiting, hold time.Duration) Command {
 		return &Acquire{Request: r(id, q), Owner: 1, Path: "/a", Mode: m, Wait: w, Hold: hold}
 	}

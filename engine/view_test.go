@@ -79,7 +79,7 @@ func TestProp_PagesMakeTheListing(t *testing.T) {
 			id := SessionID(1 + pick(t, 3, "session"))
 			q[id]++
 			e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Commands: []Command{&Acquire{
-				Request: Request{Session: id, Incarnation: 1, Sequence: q[id], AckedThrough: q[id] - 1},
+				Request: Request{Session: id, Sequence: q[id], AckedThrough: q[id] - 1},
 				Owner:   OwnerID(q[id]), Path: path, Mode: Exclusive, Wait: WaitForever,
 			}}}})
 		}
@@ -176,7 +176,7 @@ func TestDigestDoesNotDependOnWhenItIsAsked(t *testing.T) {
 	often, seldom := openSessions(t, 2), openSessions(t, 2)
 	for i := range 2*unsettled + 100 {
 		entry := Entry{Index: often.Index() + 1, Term: 1, Batch: Batch{Commands: []Command{&Acquire{
-			Request: Request{Session: 1, Incarnation: 1, Sequence: uint64(i + 1), AckedThrough: uint64(i)},
+			Request: Request{Session: 1, Sequence: uint64(i + 1), AckedThrough: uint64(i)},
 			Owner:   1, Path: fmt.Sprintf("/a/%d", i), Mode: Exclusive,
 		}}}}
 		often.Apply(entry)
@@ -207,7 +207,6 @@ func TestDigestSeesEveryChange(t *testing.T) {
 	for i, change := range []func(){
 		func() { e.epoch++ }, func() { e.index++ }, func() { e.term++ }, func() { e.time++ },
 		func() { e.leadership.Node = "other" }, func() { e.leadership.Term++ }, func() { e.leadership.Began++ },
-		func() { e.leaderships.seen++ }, func() { e.leaderships.began[0]++ },
 		func() { e.lastSession++ }, func() { e.lastWaiter++ }, func() { e.lastToken++ },
 	} {
 		change()

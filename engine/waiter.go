@@ -12,12 +12,11 @@ import (
 // waiter is a waiting request, or a new one that is being examined. A queued waiter never changes,
 // except for fields that only the engine uses.
 type waiter struct {
-	id          WaiterID
-	key         queue.Key
-	session     SessionID
-	incarnation uint32
-	owner       OwnerID
-	sequence    uint64
+	id       WaiterID
+	key      queue.Key
+	session  SessionID
+	owner    OwnerID
+	sequence uint64
 	// wants holds the requested locks by path.
 	requested []LockRequest
 	since     Position

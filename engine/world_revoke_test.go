@@ -33,29 +33,12 @@ func (w *world) aclOne(t *rapid.T) Command {
 	return &OpenSession{SecretHash: [32]byte{201 + byte(pick(t, 9, "secret"))}, TTL: 3 * time.Second, Grace: time.Second, Principal: "q"}
 }
 
-// otherOne draws revocations, their confirmations, and changes of a TTL.
-func (w *world) otherOne(t *rapid.T, term uint64) Command {
-	switch pick(t, 10, "other") {
-	case 0, 1, 2:
+// otherOne generates a revocation or its confirmation.
+func (w *world) otherOne(t *rapid.T) Command {
+	if pick(t, 7, "other") < 3 {
 		return w.revokeOne(t)
-	case 3, 4, 5, 6:
-		return w.seenOne(t)
-	case 7:
-		c := &Lengthen{Term: term, Session: w.someSession(t), TTL: w.ttl(t)}
-		c.Grace = c.TTL * 2 / 5
-		return c
-	default:
-		c := &Shorten{Request: w.header(t), TTL: w.ttl(t)}
-		if s := w.find(c.Session); s != nil {
-			c.Version = s.ttlVersion + uint64(pick(t, 4, "version")/3)
-		}
-		c.Grace = c.TTL / 3
-		return c
 	}
-}
-
-func (w *world) ttl(t *rapid.T) time.Duration {
-	return oneOf(t, []time.Duration{3 * time.Second, 4 * time.Second, 9 * time.Second}, "TTL")
+	return w.seenOne(t)
 }
 
 // held returns all grants, including those without an owner.

@@ -280,19 +280,9 @@ var worstCommands = map[string]func(c *loaded) Command{
 	"expire old":                 func(c *loaded) Command { return &ExpireSession{Term: 1, Session: worstOld + 1} },
 	"expire a session with many": func(c *loaded) Command { return &ExpireSession{Term: 1, Session: worstMany + 1} },
 	"end":                        func(c *loaded) Command { return &EndSession{Request: c.header(worstMany)} },
-	"leave":                      func(c *loaded) Command { return &Leave{Request: c.header(worstMany)} },
 	"silent":                     func(c *loaded) Command { return &Silent{Term: 1, Session: worstMany + 1, Observed: time.Second} },
 	"alive":                      func(c *loaded) Command { return &Alive{Term: 1, Session: worstMany + 1} },
-	"lengthen": func(c *loaded) Command {
-		return &Lengthen{Term: 1, Session: worstMany + 1, TTL: time.Minute, Grace: 30 * time.Second}
-	},
-	"shorten": func(c *loaded) Command {
-		return &Shorten{Request: c.header(worstMany), TTL: 5 * time.Second, Grace: 2 * time.Second}
-	},
-	"raise cluster version": func(*loaded) Command { return &RaiseClusterVersion{Term: 1, Version: MaxClusterVersion} },
-	"take over": func(c *loaded) Command {
-		return &TakeOver{Session: worstMany + 1, SecretHash: [32]byte{worstMany, 0, 1}, Principal: "bench", Nonce: 1}
-	},
+	"raise cluster version":      func(*loaded) Command { return &RaiseClusterVersion{Term: 1, Version: MaxClusterVersion} },
 	"open": func(c *loaded) Command {
 		return &OpenSession{SecretHash: [32]byte{9: 9}, TTL: DefaultTTL, Grace: 4 * time.Second, Principal: "p"}
 	},

@@ -31,7 +31,7 @@ func open() *lockstepv1.ClientFrame {
 }
 
 func header(session, sequence uint64) *lockstepv1.RequestHeader {
-	return &lockstepv1.RequestHeader{Session: session, Incarnation: 1, Sequence: sequence}
+	return &lockstepv1.RequestHeader{Session: session, Sequence: sequence}
 }
 
 func acquire(session, sequence uint64, path string, wait time.Duration) *lockstepv1.ClientFrame {

@@ -11,7 +11,6 @@ import (
 	"lockstep/engine"
 	"lockstep/engine/routes"
 	"lockstep/nodes/group/detector"
-	"lockstep/nodes/group/expiry"
 	"lockstep/nodes/group/propose"
 	"lockstep/nodes/group/quorum"
 	"lockstep/nodes/group/raftwire"
@@ -53,10 +52,6 @@ type Config struct {
 	// Batches bounds the commands that wait for the next entry, and those in one entry. Rounds times the quorum checks.
 	Batches propose.Config
 	Rounds  quorum.Config
-	// Lengthening is the factor by which this node may lengthen the TTLs that clients asked for
-	// while it leads and falls behind with heartbeats. It is at most expiry.MaxLengthening. 1 leaves
-	// TTLs unchanged.
-	Lengthening int
 
 	// Watches bounds the watches, and the history from which they can resume.
 	Watches watch.Config
@@ -78,7 +73,6 @@ func DefaultConfig() Config {
 		Config: raftwire.DefaultConfig(), Limits: engine.DefaultLimits(),
 		Batches: propose.DefaultConfig(), Rounds: quorum.DefaultConfig(), Watches: watch.DefaultConfig(),
 		Operators:   []string{"*"},
-		Lengthening: 4,
 		FirstToken:  1,
 		Shares:      share.DefaultLimits(),
 		StopTimeout: 10 * time.Second,
@@ -113,8 +107,6 @@ func (c Config) Validate() error {
 	refuse(c.Rounds.RetryInterval <= 0, "Rounds.RetryInterval %v is not positive", c.Rounds.RetryInterval)
 	refuse(c.Rounds.Timeout < c.Rounds.RetryInterval,
 		"Rounds.Timeout %v is below Rounds.RetryInterval %v", c.Rounds.Timeout, c.Rounds.RetryInterval)
-	refuse(c.Lengthening < 1 || c.Lengthening > expiry.MaxLengthening,
-		"Lengthening %d is outside the range 1 to %d", c.Lengthening, expiry.MaxLengthening)
 	return errors.Join(append(problems,
 		c.peers().Validate(), c.Config.Validate(), c.Batches.Validate(), c.Watches.Validate(), c.engine().Validate())...)
 }

@@ -72,13 +72,13 @@ func (g *guest) binding() *lockstepv1.ClientFrame { return bindSession(g.session
 
 func bindSession(session uint64, secret []byte) *lockstepv1.ClientFrame {
 	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{
-		Session: session, Incarnation: 1, Secret: secret,
+		Session: session, Secret: secret,
 	}}}
 }
 
 func (g *guest) header() *lockstepv1.RequestHeader {
 	g.sequence++
-	return &lockstepv1.RequestHeader{Session: g.session, Incarnation: 1, Sequence: g.sequence}
+	return &lockstepv1.RequestHeader{Session: g.session, Sequence: g.sequence}
 }
 
 func (g *guest) acquireFrame(path string, wait, hold time.Duration) *lockstepv1.ClientFrame {

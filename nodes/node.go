@@ -143,7 +143,7 @@ func (n *Node) build() error {
 	if err != nil {
 		return err
 	}
-	leaderships := leadership.Config{Propose: cfg.Batches, Confirm: cfg.Rounds, Lengthening: cfg.Lengthening, FirstToken: cfg.FirstToken}
+	leaderships := leadership.Config{Propose: cfg.Batches, Confirm: cfg.Rounds, FirstToken: cfg.FirstToken}
 	leaderships.Federation, leaderships.Cluster = cfg.Federation, cfg.Cluster
 	n.tracker = leadership.New(cfg.Node, leaderships, leadership.Deps{
 		Voters: voters{n}, Clocks: deps.Clocks, Logger: deps.Logger, Observer: deps.Observer,

@@ -167,7 +167,7 @@ func BenchmarkAuthenticate(b *testing.B) {
 	text, change := drawForAnn()
 	change.Networks = []string{"10.0.0.0/8"}
 	ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
-		Header:   &lockstepv1.RequestHeader{Session: ops.Must(open()).GetSessionOpened().GetSession(), Incarnation: 1, Sequence: 1},
+		Header:   &lockstepv1.RequestHeader{Session: ops.Must(open()).GetSessionOpened().GetSession(), Sequence: 1},
 		Password: change,
 	}}})
 	for b.Loop() {

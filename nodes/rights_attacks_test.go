@@ -39,7 +39,7 @@ func notBound(f *lockstepv1.NodeFrame) bool {
 
 // theirs returns the header of a request that pretends to come from the victim's session.
 func (a *attacker) theirs() *lockstepv1.RequestHeader {
-	return &lockstepv1.RequestHeader{Session: a.victim, Incarnation: 1, Sequence: 1000}
+	return &lockstepv1.RequestHeader{Session: a.victim, Sequence: 1000}
 }
 
 // attacks has an entry for every request of the protocol. Whoever adds a request says here what a
@@ -50,17 +50,9 @@ var attacks = map[protoreflect.Name]attack{
 	}, func(f *lockstepv1.NodeFrame) bool { return f.GetSessionOpened() != nil }},
 	"bind_session": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{
-			Body: &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{Session: a.victim, Incarnation: 1, Secret: a.secret}},
+			Body: &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{Session: a.victim, Secret: a.secret}},
 		}
 	}, refusedWith(lockstepv1.Reason_REASON_SESSION_UNKNOWN)},
-	"take_over_session": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TakeOverSession{
-			TakeOverSession: &lockstepv1.TakeOverSession{Session: a.victim, Secret: a.secret, Nonce: 1},
-		}}
-	}, refusedWith(lockstepv1.Reason_REASON_SESSION_UNKNOWN)},
-	"leave_session": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_LeaveSession{LeaveSession: &lockstepv1.LeaveSession{Header: a.theirs()}}}
-	}, notBound},
 	"end_session": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: a.theirs()}}}
 	}, notBound},
@@ -151,11 +143,6 @@ var attacks = map[protoreflect.Name]attack{
 		return &lockstepv1.ClientFrame{
 			Body: &lockstepv1.ClientFrame_RevocationSeen{RevocationSeen: &lockstepv1.RevocationSeen{Header: a.theirs(), Number: 1}},
 		}
-	}, notBound},
-	"shorten_ttl": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ShortenTtl{
-			ShortenTtl: &lockstepv1.ShortenTTL{Header: a.theirs(), TtlNs: int64(ttl), GraceNs: int64(grace)},
-		}}
 	}, notBound},
 	"send_heartbeats": {func(a *attacker) *lockstepv1.ClientFrame {
 		return nodestest.Heartbeats(0, a.victim)

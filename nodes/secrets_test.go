@@ -2,7 +2,6 @@ package nodes_test
 
 import (
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -87,38 +86,5 @@ func TestBindingEndsWithItsLeadership(t *testing.T) {
 			return c.Node(c.Leader()).TransferLeadership(t.Context(), leader) == nil && c.Leader() == leader
 		})
 		assert.Empty(t, speaksFor(t, g.conn, g))
-	})
-}
-
-// After a take-over, the earlier process can no longer act for the session and receives none of its
-// events.
-func TestEarlierProcessDoesNotSpeakForTheNextIncarnation(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		for _, node := range c.Names() {
-			c.Await(node+" is ready", func() bool { return c.Node(node).Ready() == nil })
-			old, holder := newGuest(t, c, "old at "+node, node), newGuest(t, c, "holder at "+node, node)
-			grant := holder.acquire("/" + node)
-			old.queue("/" + node)
-			successor := nodestest.NewCaller(t, c.Connect(old.network, node))
-			taken := successor.Must(&lockstepv1.ClientFrame{
-				Body: &lockstepv1.ClientFrame_TakeOverSession{TakeOverSession: &lockstepv1.TakeOverSession{
-					Session: old.session, Secret: old.secret, Nonce: 7,
-				}},
-			}).GetSessionTakenOver()
-			require.EqualValues(t, 2, taken.GetIncarnation())
-			forged := old.acquireFrame("/b", 0, 0)
-			forged.GetAcquire().Header.Incarnation = 2
-			assert.Equal(t, lockstepv1.Code_CODE_NOT_BOUND, old.ops.Must(forged).GetProblem().GetCode())
-
-			successor.Stream.Reset()
-			<-successor.Done()
-			holder.release(grant)
-			sleep(c, time.Second)
-			for _, pushed := range old.ops.Pushed() {
-				for _, e := range pushed.GetEvents() {
-					assert.NotEqual(t, lockstepv1.EventKind_EVENT_KIND_GRANTED, e.GetKind())
-				}
-			}
-		}
 	})
 }

@@ -175,33 +175,6 @@ func TestStreamThatWasPassedOnEndsWhereItsNodeLeads(t *testing.T) {
 	})
 }
 
-func TestTakeOverShutsTheOldProcessOut(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		old := newGuest(t, c, "g", c.Leader())
-		grant := old.acquire("/a")
-		conn := c.Connect(old.network, c.Leader())
-		ops := nodestest.NewCaller(t, conn)
-		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TakeOverSession{TakeOverSession: &lockstepv1.TakeOverSession{
-			Session: old.session, Secret: old.secret, Nonce: 7,
-		}}}
-		taken := ops.Must(frame).GetSessionTakenOver()
-		require.NotNil(t, taken)
-		assert.EqualValues(t, 2, taken.GetIncarnation())
-		assert.EqualValues(t, 1, taken.GetLastSequence())
-		again := ops.Must(frame).GetSessionTakenOver()
-		assert.EqualValues(t, 2, again.GetIncarnation(), "the same nonce takes over once")
-
-		assert.Equal(t, lockstepv1.HeartbeatResult_STATE_SUPERSEDED, old.beat())
-		refused := old.ops.Must(old.acquireFrame("/b", 0, 0)).GetRefusal()
-		assert.Equal(t, lockstepv1.Reason_REASON_SESSION_SUPERSEDED, refused.GetReason())
-		state := ops.Must(&lockstepv1.ClientFrame{
-			Body: &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: old.session}},
-		})
-		require.Len(t, state.GetSessionState().GetGrants(), 1)
-		assert.Equal(t, grant.GetToken(), state.GetSessionState().GetGrants()[0].GetGrant().GetToken())
-	})
-}
-
 func TestOnlyWhoHasTheSecretSpeaksForASession(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		g := newGuest(t, c, "g", c.Leader())
@@ -232,16 +205,5 @@ func TestOnlyWhoHasTheSecretSpeaksForASession(t *testing.T) {
 			thief := nodestest.NewCaller(t, c.Connect(network, node))
 			assert.Equal(t, lockstepv1.Reason_REASON_NOT_YOURS, thief.Must(g.binding()).GetRefusal().GetReason(), "another principal at %s", node)
 		}
-	})
-}
-
-func TestIdleLeaderLengthensNoTTL(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		g := newGuest(t, c, "someone", c.Leader())
-		for range 3 {
-			sleep(c, time.Second)
-			g.beat()
-		}
-		assert.Less(t, c.Node(c.Leader()).Stats().Behind, time.Millisecond, "the time in which it collects heartbeats is no load")
 	})
 }

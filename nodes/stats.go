@@ -33,11 +33,9 @@ type Stats struct {
 	FailedValidations uint64
 	// AuditLost counts the records that this node could not write to its audit log.
 	AuditLost uint64
-	// Behind is the longest time that acknowledging a heartbeat took recently.
-	Behind  time.Duration
-	Raft    raftwire.Stats
-	Peers   peers.Stats
-	Watches watch.Stats
+	Raft      raftwire.Stats
+	Peers     peers.Stats
+	Watches   watch.Stats
 	// SplitBrain is empty unless the node sees a split brain.
 	SplitBrain []splitbrain.Finding
 	// Passwords lists the passwords that expire, or have expired.
@@ -59,9 +57,7 @@ func (n *Node) Stats() Stats {
 	stats.Routes = n.server.Routes()
 	stats.Clients, stats.Relayed = n.server.Connections()
 	n.replica.Read(func(e *engine.Engine) { stats.Index, stats.Counts = e.Index(), e.Counts() })
-	if t := n.tracker.Current(); t != nil {
-		stats.Serving, stats.Behind = true, t.Behind()
-	}
+	stats.Serving = n.tracker.Current() != nil
 	if raft := n.raft.Load(); raft != nil {
 		stats.Raft = raft.Stats()
 	}

@@ -1,30 +1,28 @@
 package fault
 
 import (
-	"slices"
 	"time"
 )
 
-// Client processes that end, freeze, and take over each other's sessions.
+// Client processes that end or freeze.
 var clientKinds = []Kind{
 	{
 		Name: "client-crash", Family: clientFamily, Needs: CanCrashClients, MinDuration: 50 * time.Millisecond,
 		Tests: deadClientsExpire,
 		Does:  "a client process is killed with all its grants",
-		Heals: "the process starts again and takes over its sessions or opens new ones",
-		takes: []parameter{anyClient, fresh},
+		Heals: "the process starts again with new sessions",
+		takes: []parameter{anyClient},
 		begin: func(in *Injection, v values) error {
-			return in.one(v.client, in.liveClients(), func(one string) { in.crash(one, UnsyncedKept, !v.fresh) })
+			return in.one(v.client, in.liveClients(), func(one string) { in.crash(one, UnsyncedKept) })
 		},
 	},
 	{
 		Name: "clients-crash", Family: clientFamily, Needs: CanCrashClients, MinDuration: 50 * time.Millisecond,
 		Tests: deadClientsExpire,
 		Does:  "all client processes are killed at once",
-		Heals: "the processes start again and take over their sessions or open new ones",
-		takes: []parameter{fresh},
+		Heals: "the processes start again with new sessions",
 		begin: func(in *Injection, v values) error {
-			return in.each(in.liveClients(), func(client string) { in.crash(client, UnsyncedKept, !v.fresh) })
+			return in.each(in.liveClients(), func(client string) { in.crash(client, UnsyncedKept) })
 		},
 	},
 	{
@@ -34,7 +32,7 @@ var clientKinds = []Kind{
 		Heals: "the process starts again with new sessions",
 		takes: []parameter{anyClient},
 		begin: func(in *Injection, v values) error {
-			return in.one(v.client, in.liveClients(), func(one string) { in.stop(one, false /* resume */) })
+			return in.one(v.client, in.liveClients(), func(one string) { in.stop(one) })
 		},
 	},
 	{
@@ -65,59 +63,13 @@ var clientKinds = []Kind{
 		takes: []parameter{anyClient},
 		begin: func(in *Injection, v values) error { return in.one(v.client, in.liveClients(), in.bury) },
 	},
-	{
-		Name: "usurp", Family: clientFamily, Needs: CanTell, MinDuration: 0, when: severalClients,
-		Tests: takeOver,
-		Does:  "a client process takes over the sessions of another live process",
-		Heals: "nothing changes: the process keeps the sessions",
-		takes: []parameter{fromClient, byClient},
-		begin: func(in *Injection, v values) error { return in.usurp(v, func(string) {}) },
-	},
-	{
-		Name: "usurp-frozen", Family: clientFamily, Needs: CanTell | CanPause, MinDuration: 200 * time.Millisecond, Lasts: SpanAboutTTL,
-		when:  severalClients,
-		Tests: takeOver,
-		Does:  "a client process is frozen, and another process takes over its sessions",
-		Heals: "the frozen process resumes, acts at once, and must learn that it was superseded",
-		takes: []parameter{fromClient, byClient},
-		begin: func(in *Injection, v values) error { return in.usurp(v, in.bury) },
-	},
-	{
-		Name: "hand-over", Family: clientFamily, Needs: CanTell, MinDuration: 0, when: severalClients,
-		Tests: noLostLock,
-		Does:  "a client process leaves its sessions, and another process takes them over",
-		Heals: "nothing changes: the other process keeps the sessions",
-		takes: []parameter{fromClient, byClient},
-		begin: func(in *Injection, v values) error {
-			return in.usurp(v, func(one string) { in.tell(one, Order{Kind: OrderLeave}) })
-		},
-	},
 }
 
 // clientFamily is the family of client process faults.
 const clientFamily = "client"
 
-func severalClients(c Cluster) bool { return len(c.Clients) > 1 }
-
 // bury freezes a client process that will act as soon as it resumes.
 func (in *Injection) bury(client string) {
 	in.pause(client, PauseProcess)
 	in.healing = append(in.healing, func() { in.tell(client, Order{Kind: OrderAct}) })
-}
-
-// usurp lets a live client process of the same principal take over the sessions of another one, after calling first with that one.
-func (in *Injection) usurp(v values, first func(from string)) error {
-	one, err := in.aim(v.client, in.liveClients())
-	if err != nil {
-		return err
-	}
-	principals := max(in.ongoing.cluster.Principals, 1)
-	others := slices.DeleteFunc(in.liveClients(), func(name string) bool {
-		return name == one || PrincipalOf(name, principals) != PrincipalOf(one, principals)
-	})
-	return in.one(v.usurper, others, func(other string) {
-		in.detail("%s takes over from %s", other, one)
-		first(one)
-		in.tell(other, Order{Kind: OrderTakeOver, From: one})
-	})
 }

@@ -156,7 +156,7 @@ func depose(in *Injection, v values, how string) error {
 		in.pause(leader, PauseProcess)
 		in.after(in.lasts-thawLead, func() { in.resume(leader) })
 	case "kill":
-		in.crash(leader, UnsyncedKept, false)
+		in.crash(leader, UnsyncedKept)
 	}
 	return nil
 }

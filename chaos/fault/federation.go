@@ -135,7 +135,7 @@ func (in *Injection) loseData(r Restoration, fresh bool) error {
 	in.healing = append(in.healing, in.syncRoutes)
 	if fresh {
 		for _, name := range in.liveClients() {
-			in.crash(name, UnsyncedKept, false /* resume */)
+			in.crash(name, UnsyncedKept)
 			in.after(100*time.Millisecond, func() { in.up(name) })
 		}
 	}

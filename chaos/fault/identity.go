@@ -236,7 +236,7 @@ func rolledBackDisk(in *Injection, v values) error {
 	if err != nil || len(in.voters()) < 2 {
 		return errNoVictim
 	}
-	in.crash(one, UnsyncedKept, false)
+	in.crash(one, UnsyncedKept)
 	in.ongoing.copyDisk(one)
 	in.after(in.lasts/8, func() { in.up(one) })
 	in.after(in.lasts/2, func() { in.rollBack(one) })

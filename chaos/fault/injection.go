@@ -122,16 +122,16 @@ func (in *Injection) impairAll(q LinkQuality) error {
 }
 
 // crash crashes a process, and keeps it down as down does.
-func (in *Injection) crash(name string, unsynced Unsynced, resume bool) {
+func (in *Injection) crash(name string, unsynced Unsynced) {
 	if !in.ongoing.can.Has(CanLoseUnsynced) {
 		unsynced = UnsyncedKept
 	}
-	in.down(name, resume, func() error { return in.target.Crash(name, unsynced) })
+	in.down(name, func() error { return in.target.Crash(name, unsynced) })
 }
 
 // stop stops a process cleanly, and keeps it down as down does. A frozen process must be resumed first.
-func (in *Injection) stop(name string, resume bool) {
-	in.down(name, resume, func() error {
+func (in *Injection) stop(name string) {
+	in.down(name, func() error {
 		if in.ongoing.pauses.held(name) {
 			in.ongoing.note(in.target.Resume(name))
 		}
@@ -139,9 +139,8 @@ func (in *Injection) stop(name string, resume bool) {
 	})
 }
 
-// down ends a process, and keeps it down until the heal, or until up is called. resume says whether a client process
-// resumes its sessions later.
-func (in *Injection) down(name string, resume bool, end func() error) {
+// down ends a process, and keeps it down until the heal, or until up is called.
+func (in *Injection) down(name string, end func() error) {
 	o := in.ongoing
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -150,7 +149,7 @@ func (in *Injection) down(name string, resume bool, end func() error) {
 		o.note(end())
 		delete(o.pauses, name)
 	}
-	o.downs.set(name, in.id, resume)
+	o.downs.set(name, in.id, struct{}{})
 	in.onHeal("down", name, func() { in.up(name) })
 }
 
@@ -159,9 +158,8 @@ func (in *Injection) up(name string) {
 	o := in.ongoing
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	resume := latest(o.downs.of(name), false)
 	if o.downs.drop(name, in.id) && !o.downs.held(name) {
-		o.startLocked(name, resume)
+		o.startLocked(name)
 	}
 }
 

@@ -313,7 +313,7 @@ func replaceBy(in *Injection, v values, crash bool) error {
 	}
 	in.detail("%s takes the place of %s", successor, old)
 	if crash {
-		in.crash(old, UnsyncedKept, false)
+		in.crash(old, UnsyncedKept)
 	}
 	in.change(in.joining(successor, func(ctx context.Context, node string) error {
 		in.ongoing.leave(old)

@@ -27,9 +27,8 @@ type Ongoing struct {
 	rates  *property[string, Rate]
 	// preempted holds the nodes whose threads get descheduled.
 	preempted *property[string, Preemption]
-	// downs holds the processes that must not run. The state says whether a client process resumes
-	// its sessions when it is started again.
-	downs holds[string, bool]
+	// downs holds the processes that must not run.
+	downs holds[string, struct{}]
 	// lost holds nodes whose data is gone, retired those that were replaced: neither is started
 	// again. unborn holds spares that have not been added, promised those of them that a fault is
 	// about to add. removed holds nodes that were removed once and may have been added again.
@@ -64,7 +63,7 @@ func compareWays(a, b way) int {
 func NewOngoing(cluster Cluster, target Target, later func(d time.Duration, do func())) *Ongoing {
 	o := &Ongoing{
 		target: target, can: target.Capabilities(), cluster: cluster, later: later, background: newBackground(),
-		cuts: holds[way, struct{}]{}, pauses: holds[string, Pausing]{}, downs: holds[string, bool]{},
+		cuts: holds[way, struct{}]{}, pauses: holds[string, Pausing]{}, downs: holds[string, struct{}]{},
 		contents: holds[string, Contents]{}, intruders: holds[string, struct{}]{},
 		links:     newProperty(func(w way, all []LinkQuality) error { return target.SetLink(w.from, w.to, worstLink(all)) }),
 		disks:     newProperty(func(node string, all []DiskQuality) error { return target.SetDisk(node, worstDisk(all)) }),
@@ -136,12 +135,12 @@ func worstLink(all []LinkQuality) LinkQuality {
 }
 
 // startLocked starts a process that may run but does not.
-func (o *Ongoing) startLocked(name string, resume bool) {
+func (o *Ongoing) startLocked(name string) {
 	switch {
 	case o.runs(name) || o.through(name):
 	case o.lost[name] || o.retired[name] || o.unborn[name]:
 	case IsClient(name):
-		o.note(o.target.StartClient(name, resume))
+		o.note(o.target.StartClient(name))
 	default:
 		o.note(o.target.Start(name))
 	}
@@ -151,7 +150,7 @@ func (o *Ongoing) startLocked(name string, resume bool) {
 func (o *Ongoing) Restart(name string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.startLocked(name, true /* resume */)
+	o.startLocked(name)
 }
 
 func (o *Ongoing) resumeLocked(name string) {

@@ -16,7 +16,7 @@ func (o *Ongoing) exchangeLocked(fault int, node string, with Contents) {
 		o.contents.set(node, fault, with)
 	}
 	if !o.downs.held(node) {
-		o.startLocked(node, true /* resume */)
+		o.startLocked(node)
 	}
 }
 

@@ -67,5 +67,5 @@ func (o *Ongoing) healLocked(name string) {
 		o.exchangeLocked(0, name, ContentsOwn)
 		return
 	}
-	o.startLocked(name, true /* resume */)
+	o.startLocked(name)
 }

@@ -8,8 +8,8 @@ import (
 
 // values holds the parameters of a fault. Those that its kind does not take are zero.
 type values struct {
-	// who aims at a node, client and usurper at client processes.
-	who, client, usurper string
+	// who aims at a node, and client at a client process.
+	who, client string
 	// by is an added delay, or the distance by which a wall clock jumps. most bounds a random jump.
 	by, most time.Duration
 	// every is the interval of a repeated action, and after the delay between a node's start and the fault.
@@ -38,11 +38,9 @@ type values struct {
 // parameter gives one of the values its name in plans, its bounds and its default.
 type parameter func(v *values) field.Field
 
-func anyNode(v *values) field.Field    { return nodeAim(&v.who, aimAny) }
-func follower(v *values) field.Field   { return nodeAim(&v.who, aimFollower) }
-func anyClient(v *values) field.Field  { return clientAim("client", &v.client) }
-func fromClient(v *values) field.Field { return clientAim("from", &v.client) }
-func byClient(v *values) field.Field   { return clientAim("by", &v.usurper) }
+func anyNode(v *values) field.Field   { return nodeAim(&v.who, aimAny) }
+func follower(v *values) field.Field  { return nodeAim(&v.who, aimFollower) }
+func anyClient(v *values) field.Field { return clientAim("client", &v.client) }
 
 func allNodes(v *values) field.Field    { return field.Yes("all", &v.all) }
 func forgotten(v *values) field.Field   { return field.Yes("forgotten", &v.forgotten) }

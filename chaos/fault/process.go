@@ -56,7 +56,7 @@ var processKinds = []Kind{
 		Heals: "the node starts again",
 		takes: []parameter{soon},
 		begin: func(in *Injection, v values) error {
-			return in.whileCatchingUp(v.after, func(one string) { in.crash(one, UnsyncedKept, false) })
+			return in.whileCatchingUp(v.after, func(one string) { in.crash(one, UnsyncedKept) })
 		},
 	},
 	{
@@ -82,7 +82,7 @@ var processKinds = []Kind{
 		Heals: "the node starts again",
 		takes: []parameter{anyNode},
 		begin: func(in *Injection, v values) error {
-			return in.one(v.who, in.alive(), func(one string) { in.stop(one, true /* resume */) })
+			return in.one(v.who, in.alive(), func(one string) { in.stop(one) })
 		},
 	},
 	{
@@ -182,17 +182,17 @@ func (in *Injection) majority() []string {
 
 // crashOne crashes one live node, and crashEach all named ones.
 func (in *Injection) crashOne(who string, unsynced Unsynced) error {
-	return in.one(who, in.alive(), func(one string) { in.crash(one, unsynced, false) })
+	return in.one(who, in.alive(), func(one string) { in.crash(one, unsynced) })
 }
 
 func (in *Injection) crashEach(nodes []string, unsynced Unsynced) error {
-	return in.each(nodes, func(one string) { in.crash(one, unsynced, false) })
+	return in.each(nodes, func(one string) { in.crash(one, unsynced) })
 }
 
 // whileCatchingUp crashes a follower, starts it halfway through the fault, and calls do after a further delay.
 func (in *Injection) whileCatchingUp(delay time.Duration, do func(follower string)) error {
 	return in.one(aimFollower, in.alive(), func(one string) {
-		in.crash(one, UnsyncedKept, false)
+		in.crash(one, UnsyncedKept)
 		in.after(in.lasts/2, func() {
 			in.up(one)
 			in.after(delay, func() { do(one) })
@@ -205,14 +205,14 @@ func (in *Injection) running() []string { return in.where(func(n NodeState) bool
 
 func crashLoop(in *Injection, v values) error {
 	return in.one(v.who, in.alive(), func(one string) {
-		in.alternate(v.every, func() { in.crash(one, v.unsynced, false) }, func() { in.up(one) })
+		in.alternate(v.every, func() { in.crash(one, v.unsynced) }, func() { in.up(one) })
 	})
 }
 
 func crashHelper(in *Injection, v values) error {
 	return in.whileCatchingUp(v.after, func(string) {
 		if leader := in.target.Leader(); leader != "" {
-			in.crash(leader, UnsyncedKept, false)
+			in.crash(leader, UnsyncedKept)
 		}
 	})
 }
@@ -237,9 +237,9 @@ func rollingRestart(in *Injection, v values) error {
 	for i, one := range all {
 		restart := func() {
 			if v.how == stopped {
-				in.stop(one, true /* resume */)
+				in.stop(one)
 			} else {
-				in.crash(one, UnsyncedKept, false)
+				in.crash(one, UnsyncedKept)
 			}
 			in.after(slot/2, func() { in.up(one) })
 		}

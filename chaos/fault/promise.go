@@ -17,8 +17,7 @@ var (
 	confirmedTerm = Promise{2, "protocol-rules", "The service acknowledges a heartbeat only after a majority has " +
 		"confirmed the leader's term after the heartbeat arrived, and expires the session no earlier than one " +
 		"TTL later."}
-	takeOver = Promise{2, "exclusion", "No other session gets its locks meanwhile"}
-	fencing  = Promise{4, "fencing", "Such a resource accepts no write of an earlier exclusive holder " +
+	fencing = Promise{4, "fencing", "Such a resource accepts no write of an earlier exclusive holder " +
 		"after the first write of a later one."}
 	linearizable = Promise{5, "reference-model", "Acquire, release, cancel, validate and all listings without " +
 		"`--stale` take effect at one instant between call and return."}
@@ -30,8 +29,6 @@ var (
 		"anything that it did not store."}
 	sameState = Promise{8, "replica-state", "Nodes that have applied the same log have the same state, to the " +
 		"byte, even if one of them started from a snapshot."}
-	noLostLock = Promise{9, "reference-model", "A grant ends only by release, by revocation, at the end of its " +
-		"hold, or with its session."}
 	sessionNotEarly = Promise{11, "deadlines", "A session never ends before its TTL has passed since its last " +
 		"acknowledged heartbeat."}
 	holdNotEarly      = Promise{11, "deadlines", "A hold or lock delay never ends before its time."}

@@ -125,7 +125,7 @@ func (o *Ongoing) restore(fault int, r *Restoration) bool {
 			o.contents.set(name, fault, ContentsOld)
 		}
 		if !o.downs.held(name) {
-			o.startLocked(name, true /* resume */)
+			o.startLocked(name)
 		}
 	}
 	return true

@@ -55,8 +55,7 @@ type AccessQuota struct {
 	Sessions, Locks, Waiters uint32
 }
 
-// PrincipalOf returns the principal of a client process if there are several principals. Processes with
-// the same one can take over each other's sessions.
+// PrincipalOf returns the principal of a client process if there are several principals.
 func PrincipalOf(client string, principals int) string {
 	number, _ := strconv.Atoi(client[1:]) // the name is Numbered
 	if n := (number - 1) % principals; n > 0 {

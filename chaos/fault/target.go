@@ -234,9 +234,8 @@ type Membership interface {
 
 // Clients starts client processes and sends them orders.
 type Clients interface {
-	// StartClient starts a client process that does not run, from its first step. If resume is
-	// true, its workers first take over the sessions of the previous process.
-	StartClient(name string, resume bool) error
+	// StartClient starts a client process that does not run, from its first step.
+	StartClient(name string) error
 	// Tell sends an order to a client process. A paused process receives it when it resumes, before
 	// anything else; a process that does not run never receives it.
 	Tell(client string, o Order) error
@@ -245,8 +244,6 @@ type Clients interface {
 // Order is an instruction to a client process from outside, independent of its steps.
 type Order struct {
 	Kind OrderKind
-	// From is the client process whose sessions OrderTakeOver takes over.
-	From string
 }
 
 // OrderKind is the kind of an order.
@@ -259,10 +256,6 @@ const (
 	// OrderAct makes the process write under every grant now, without checking that the grant is
 	// valid, like a process that was stopped between the check and the write.
 	OrderAct OrderKind = 2
-	// OrderLeave makes the process leave all its sessions for others to take over.
-	OrderLeave OrderKind = 3
-	// OrderTakeOver makes the process take over the sessions that another process has published.
-	OrderTakeOver OrderKind = 4
 )
 
 // Capabilities is a set of actions that a target supports.

@@ -340,11 +340,11 @@ func (f *fake) Snapshot(_ context.Context, node string) error {
 	return f.do(false, "snapshot %s", node)
 }
 
-func (f *fake) StartClient(name string, resume bool) error {
+func (f *fake) StartClient(name string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	c := f.clients[name]
-	err := f.do(c.Running, "start %s resume %v", name, resume)
+	err := f.do(c.Running, "start %s", name)
 	c.Running = true
 	return err
 }
@@ -352,7 +352,7 @@ func (f *fake) StartClient(name string, resume bool) error {
 func (f *fake) Tell(client string, o fault.Order) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.told = append(f.told, fmt.Sprint(client, " ", o.Kind, " ", o.From))
+	f.told = append(f.told, fmt.Sprint(client, " ", o.Kind))
 	return f.do(!f.clients[client].Running, "tell %s %+v", client, o)
 }
 

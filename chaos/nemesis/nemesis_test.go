@@ -108,7 +108,7 @@ func TestProcessesThatEndByThemselvesAreStarted(t *testing.T) {
 		fault 1 at=1s for=3s failing-disk who=n2
 	`, func(f *fake) { f.clients["c2"].Running = false }, nil)
 	assert.Empty(t, target.damage())
-	assert.Contains(t, target.log, "4s start c2 resume true")
+	assert.Contains(t, target.log, "4s start c2")
 	halts := 0
 	for _, line := range target.log {
 		if strings.Contains(line, "start n2") {

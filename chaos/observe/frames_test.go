@@ -17,7 +17,7 @@ func TestRequestsBecomeCommands(t *testing.T) {
 			Kind: history.CommandAcquire, Session: 1, Sequence: 2, SeenThrough: history.Position{Index: 3}, Path: "/a", Wait: 4,
 			And: history.ListOf(history.LockRequest{Path: "/b", Mode: history.Shared}),
 		},
-		`take_over_session {session: 1 secret: "s" nonce: 2}`: {Kind: history.CommandTakeOver, Session: 1, Nonce: 2},
+		`bind_session {session: 1 secret: "s"}`: {Kind: history.CommandBindSession, Session: 1},
 
 		`set_value {data: "x"}`:        {Kind: history.CommandSetValue, Data: "x"},
 		`set_value {if_version: 0}`:    {Kind: history.CommandSetValue, Checked: true},

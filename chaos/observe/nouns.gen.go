@@ -19,26 +19,10 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Label:  b.OpenSession.GetLabel(),
 			Outers: history.ListOf(each(b.OpenSession.GetOuters(), outerOf)...),
 		}
-	case *lockstepv1.ClientFrame_TakeOverSession:
-		return history.Command{
-			Kind:    history.CommandTakeOver,
-			Session: b.TakeOverSession.GetSession(),
-			Nonce:   b.TakeOverSession.GetNonce(),
-		}
-	case *lockstepv1.ClientFrame_LeaveSession:
-		return history.Command{
-			Kind:         history.CommandLeave,
-			Session:      b.LeaveSession.GetHeader().GetSession(),
-			Incarnation:  b.LeaveSession.GetHeader().GetIncarnation(),
-			Sequence:     b.LeaveSession.GetHeader().GetSequence(),
-			AckedThrough: b.LeaveSession.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.LeaveSession.GetHeader().GetSeenThrough()),
-		}
 	case *lockstepv1.ClientFrame_EndSession:
 		return history.Command{
 			Kind:         history.CommandEndSession,
 			Session:      b.EndSession.GetHeader().GetSession(),
-			Incarnation:  b.EndSession.GetHeader().GetIncarnation(),
 			Sequence:     b.EndSession.GetHeader().GetSequence(),
 			AckedThrough: b.EndSession.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.EndSession.GetHeader().GetSeenThrough()),
@@ -47,7 +31,6 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:         history.CommandAcquire,
 			Session:      b.Acquire.GetHeader().GetSession(),
-			Incarnation:  b.Acquire.GetHeader().GetIncarnation(),
 			Sequence:     b.Acquire.GetHeader().GetSequence(),
 			AckedThrough: b.Acquire.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.Acquire.GetHeader().GetSeenThrough()),
@@ -67,7 +50,6 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:         history.CommandRelease,
 			Session:      b.Release.GetHeader().GetSession(),
-			Incarnation:  b.Release.GetHeader().GetIncarnation(),
 			Sequence:     b.Release.GetHeader().GetSequence(),
 			AckedThrough: b.Release.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.Release.GetHeader().GetSeenThrough()),
@@ -79,7 +61,6 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:         history.CommandCancel,
 			Session:      b.Cancel.GetHeader().GetSession(),
-			Incarnation:  b.Cancel.GetHeader().GetIncarnation(),
 			Sequence:     b.Cancel.GetHeader().GetSequence(),
 			AckedThrough: b.Cancel.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.Cancel.GetHeader().GetSeenThrough()),
@@ -89,7 +70,6 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:         history.CommandConvert,
 			Session:      b.Convert.GetHeader().GetSession(),
-			Incarnation:  b.Convert.GetHeader().GetIncarnation(),
 			Sequence:     b.Convert.GetHeader().GetSequence(),
 			AckedThrough: b.Convert.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.Convert.GetHeader().GetSeenThrough()),
@@ -103,7 +83,6 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:         history.CommandExtend,
 			Session:      b.Extend.GetHeader().GetSession(),
-			Incarnation:  b.Extend.GetHeader().GetIncarnation(),
 			Sequence:     b.Extend.GetHeader().GetSequence(),
 			AckedThrough: b.Extend.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.Extend.GetHeader().GetSeenThrough()),
@@ -116,7 +95,6 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:         history.CommandSetRules,
 			Session:      b.SetRules.GetHeader().GetSession(),
-			Incarnation:  b.SetRules.GetHeader().GetIncarnation(),
 			Sequence:     b.SetRules.GetHeader().GetSequence(),
 			AckedThrough: b.SetRules.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.SetRules.GetHeader().GetSeenThrough()),
@@ -130,7 +108,6 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:          history.CommandSetValue,
 			Session:       b.SetValue.GetHeader().GetSession(),
-			Incarnation:   b.SetValue.GetHeader().GetIncarnation(),
 			Sequence:      b.SetValue.GetHeader().GetSequence(),
 			AckedThrough:  b.SetValue.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:   positionOf(b.SetValue.GetHeader().GetSeenThrough()),
@@ -144,7 +121,6 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:         history.CommandRevoke,
 			Session:      b.Revoke.GetHeader().GetSession(),
-			Incarnation:  b.Revoke.GetHeader().GetIncarnation(),
 			Sequence:     b.Revoke.GetHeader().GetSequence(),
 			AckedThrough: b.Revoke.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.Revoke.GetHeader().GetSeenThrough()),
@@ -156,29 +132,15 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:         history.CommandRevocationSeen,
 			Session:      b.RevocationSeen.GetHeader().GetSession(),
-			Incarnation:  b.RevocationSeen.GetHeader().GetIncarnation(),
 			Sequence:     b.RevocationSeen.GetHeader().GetSequence(),
 			AckedThrough: b.RevocationSeen.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.RevocationSeen.GetHeader().GetSeenThrough()),
 			Number:       b.RevocationSeen.GetNumber(),
 		}
-	case *lockstepv1.ClientFrame_ShortenTtl:
-		return history.Command{
-			Kind:         history.CommandShorten,
-			Session:      b.ShortenTtl.GetHeader().GetSession(),
-			Incarnation:  b.ShortenTtl.GetHeader().GetIncarnation(),
-			Sequence:     b.ShortenTtl.GetHeader().GetSequence(),
-			AckedThrough: b.ShortenTtl.GetHeader().GetAcknowledgedThrough(),
-			SeenThrough:  positionOf(b.ShortenTtl.GetHeader().GetSeenThrough()),
-			TTL:          time.Duration(b.ShortenTtl.GetTtlNs()),
-			Grace:        time.Duration(b.ShortenTtl.GetGraceNs()),
-			Version:      b.ShortenTtl.GetVersion(),
-		}
 	case *lockstepv1.ClientFrame_SetAcl:
 		return history.Command{
 			Kind:         history.CommandSetACL,
 			Session:      b.SetAcl.GetHeader().GetSession(),
-			Incarnation:  b.SetAcl.GetHeader().GetIncarnation(),
 			Sequence:     b.SetAcl.GetHeader().GetSequence(),
 			AckedThrough: b.SetAcl.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.SetAcl.GetHeader().GetSeenThrough()),
@@ -227,7 +189,6 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:         history.CommandInitRoutes,
 			Session:      b.InitRoutes.GetHeader().GetSession(),
-			Incarnation:  b.InitRoutes.GetHeader().GetIncarnation(),
 			Sequence:     b.InitRoutes.GetHeader().GetSequence(),
 			AckedThrough: b.InitRoutes.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.InitRoutes.GetHeader().GetSeenThrough()),
@@ -237,7 +198,6 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:         history.CommandSetClusters,
 			Session:      b.SetClusters.GetHeader().GetSession(),
-			Incarnation:  b.SetClusters.GetHeader().GetIncarnation(),
 			Sequence:     b.SetClusters.GetHeader().GetSequence(),
 			AckedThrough: b.SetClusters.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.SetClusters.GetHeader().GetSeenThrough()),
@@ -248,7 +208,6 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:         history.CommandSetRoutes,
 			Session:      b.SetRoutes.GetHeader().GetSession(),
-			Incarnation:  b.SetRoutes.GetHeader().GetIncarnation(),
 			Sequence:     b.SetRoutes.GetHeader().GetSequence(),
 			AckedThrough: b.SetRoutes.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.SetRoutes.GetHeader().GetSeenThrough()),
@@ -259,7 +218,6 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:         history.CommandSpread,
 			Session:      b.Spread.GetHeader().GetSession(),
-			Incarnation:  b.Spread.GetHeader().GetIncarnation(),
 			Sequence:     b.Spread.GetHeader().GetSequence(),
 			AckedThrough: b.Spread.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.Spread.GetHeader().GetSeenThrough()),
@@ -269,7 +227,6 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:         history.CommandDrain,
 			Session:      b.Drain.GetHeader().GetSession(),
-			Incarnation:  b.Drain.GetHeader().GetIncarnation(),
 			Sequence:     b.Drain.GetHeader().GetSequence(),
 			AckedThrough: b.Drain.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.Drain.GetHeader().GetSeenThrough()),
@@ -282,7 +239,6 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:         history.CommandCopyValues,
 			Session:      b.CopyValues.GetHeader().GetSession(),
-			Incarnation:  b.CopyValues.GetHeader().GetIncarnation(),
 			Sequence:     b.CopyValues.GetHeader().GetSequence(),
 			AckedThrough: b.CopyValues.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.CopyValues.GetHeader().GetSeenThrough()),
@@ -294,7 +250,6 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		return history.Command{
 			Kind:         history.CommandGiveRange,
 			Session:      b.GiveRange.GetHeader().GetSession(),
-			Incarnation:  b.GiveRange.GetHeader().GetIncarnation(),
 			Sequence:     b.GiveRange.GetHeader().GetSequence(),
 			AckedThrough: b.GiveRange.GetHeader().GetAcknowledgedThrough(),
 			SeenThrough:  positionOf(b.GiveRange.GetHeader().GetSeenThrough()),
@@ -303,9 +258,8 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 		}
 	case *lockstepv1.ClientFrame_BindSession:
 		return history.Command{
-			Kind:        history.CommandBindSession,
-			Session:     b.BindSession.GetSession(),
-			Incarnation: b.BindSession.GetIncarnation(),
+			Kind:    history.CommandBindSession,
+			Session: b.BindSession.GetSession(),
 		}
 	case *lockstepv1.ClientFrame_GetSession:
 		return history.Command{
@@ -369,32 +323,18 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 		}
 	case *lockstepv1.NodeFrame_SessionOpened:
 		return history.Result{
-			Kind:        history.ResultOpened,
-			Session:     b.SessionOpened.GetSession(),
-			Incarnation: b.SessionOpened.GetIncarnation(),
-			TTL:         time.Duration(b.SessionOpened.GetTtlNs()),
-			Grace:       time.Duration(b.SessionOpened.GetGraceNs()),
-			Position:    positionOf(b.SessionOpened.GetPosition()),
-			TTLVersion:  b.SessionOpened.GetTtlVersion(),
+			Kind:     history.ResultOpened,
+			Session:  b.SessionOpened.GetSession(),
+			TTL:      time.Duration(b.SessionOpened.GetTtlNs()),
+			Grace:    time.Duration(b.SessionOpened.GetGraceNs()),
+			Position: positionOf(b.SessionOpened.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_SessionBound:
 		return history.Result{
-			Kind:       history.ResultBound,
-			TTL:        time.Duration(b.SessionBound.GetTtlNs()),
-			Grace:      time.Duration(b.SessionBound.GetGraceNs()),
-			Position:   positionOf(b.SessionBound.GetPosition()),
-			TTLVersion: b.SessionBound.GetTtlVersion(),
-		}
-	case *lockstepv1.NodeFrame_SessionTakenOver:
-		return history.Result{
-			Kind:         history.ResultTakenOver,
-			Incarnation:  b.SessionTakenOver.GetIncarnation(),
-			TTL:          time.Duration(b.SessionTakenOver.GetTtlNs()),
-			Grace:        time.Duration(b.SessionTakenOver.GetGraceNs()),
-			Position:     positionOf(b.SessionTakenOver.GetPosition()),
-			LastSequence: b.SessionTakenOver.GetLastSequence(),
-			TakeoverWait: time.Duration(b.SessionTakenOver.GetTakeoverWaitNs()),
-			TTLVersion:   b.SessionTakenOver.GetTtlVersion(),
+			Kind:     history.ResultBound,
+			TTL:      time.Duration(b.SessionBound.GetTtlNs()),
+			Grace:    time.Duration(b.SessionBound.GetGraceNs()),
+			Position: positionOf(b.SessionBound.GetPosition()),
 		}
 	case *lockstepv1.NodeFrame_Done:
 		return history.Result{
@@ -597,7 +537,6 @@ func valueOf(m *lockstepv1.Value) history.Value {
 func sessionInfoOf(m *lockstepv1.SessionInfo) history.SessionInfo {
 	return history.SessionInfo{
 		Session:       m.GetSession(),
-		Incarnation:   m.GetIncarnation(),
 		State:         history.SessionState(m.GetState()),
 		Principal:     m.GetPrincipal(),
 		Label:         m.GetLabel(),

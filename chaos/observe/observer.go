@@ -58,7 +58,7 @@ func (o *Observer) Answer(s traffic.Sending, f *lockstepv1.NodeFrame) {
 // Acknowledged records when the client sent the message that extended a session.
 func (o *Observer) Acknowledged(a traffic.Acknowledgement) {
 	o.record.Record(history.Sent{
-		Client: o.process, Session: a.Session, Incarnation: a.Incarnation, What: history.Beat(a.What),
+		Client: o.process, Session: a.Session, What: history.Beat(a.What),
 		Sending: a.Sent, TTL: a.TTL, Grace: a.Grace, Behind: a.Behind,
 	})
 }
@@ -66,7 +66,7 @@ func (o *Observer) Acknowledged(a traffic.Acknowledgement) {
 // SessionChanged records a change in the client's view of its session.
 func (o *Observer) SessionChanged(c traffic.SessionChange) {
 	e := history.Session{
-		Client: o.process, Session: c.Session, Incarnation: c.Incarnation, State: history.SessionState(c.State),
+		Client: o.process, Session: c.Session, State: history.SessionState(c.State),
 		TTL: c.TTL, Grace: c.Grace,
 	}
 	if c.Cause != nil {

@@ -92,14 +92,14 @@ func (d *drawing) cachedChanges(r *rand.Rand) {
 	}
 }
 
-// deserter leaves one session after the other, so that some expiry is always due.
+// deserter abandons one session after the other, so that some expiry is always due.
 func (d *drawing) deserter(r *rand.Rand) {
 	if d.plan.Settings.Sessions < DefaultSettings().Sessions {
 		return // it would leave no sessions for others
 	}
 	open := withDefaults(new(OpenSession))
 	open.TTL = 3 * time.Second
-	d.addLoop(r, "w69", 800*time.Millisecond, open, new(Leave))
+	d.addLoop(r, "w69", 800*time.Millisecond, open, new(AbandonSession))
 }
 
 // brokenGrants ends grants behind the back of a holder that keeps checking them. Its session has concurrent requests meanwhile.

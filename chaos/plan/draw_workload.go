@@ -38,7 +38,6 @@ var habits = []habit{
 	{"library", 2, (*burst).useLibrary},
 	{"lister", 2, (*burst).list},
 	{"watcher", 2, (*burst).watch},
-	{"heir", 1, (*burst).inherit},
 	{"sleeper", 1, (*burst).sleep},
 	{"bursts", 2, (*burst).gather},
 	{"converter", 2, (*burst).convert},
@@ -211,7 +210,7 @@ func (c *burst) holdTimed(r *rand.Rand) Action {
 	sometimes(r, 3, &a.Mode, Shared)
 	sometimes(r, 3, &a.Delay, logTime(r, 50*time.Millisecond, 3*time.Second))
 	if random.OneIn(r, 4) {
-		a.Persistent, a.End = true, random.Pick(r, EndSessionToo, EndLeave, EndAbandon, EndKeep)
+		a.Persistent, a.End = true, random.Pick(r, EndSessionToo, EndAbandonSession, EndAbandon, EndKeep)
 	}
 	return a
 }
@@ -255,7 +254,7 @@ func (c *burst) several(r *rand.Rand) Action {
 	}
 	sometimes(r, 6, &a.Hold, logTime(r, 10*time.Millisecond, 4*time.Second))
 	sometimes(r, 6, &a.Yield, logTime(r, time.Millisecond, 500*time.Millisecond))
-	a.End = draw(r, []weighted[End]{{8, EndRelease}, {3, EndKeep}, {1, EndAbandon}, {1, EndSessionToo}, {1, EndLeave}})
+	a.End = draw(r, []weighted[End]{{8, EndRelease}, {3, EndKeep}, {1, EndAbandon}, {1, EndSessionToo}, {1, EndAbandonSession}})
 	return a
 }
 
@@ -279,12 +278,12 @@ func (c *burst) quit(r *rand.Rand) Action {
 	case 0:
 		return withDefaults(new(EndSession))
 	case 1:
-		return withDefaults(new(Leave))
+		return withDefaults(new(AbandonSession))
 	case 2:
 		return c.open(r)
 	}
 	a := c.acquire(r)
-	a.End = random.Pick(r, EndAbandon, EndSessionToo, EndLeave, EndRelease, EndRelease)
+	a.End = random.Pick(r, EndAbandon, EndSessionToo, EndAbandonSession, EndRelease, EndRelease)
 	if c.can.Has(fault.CanCrashClients) && random.OneIn(r, 6) {
 		a.End = EndCrash
 	}
@@ -381,15 +380,6 @@ func (c *burst) watch(r *rand.Rand) Action {
 	a.Listing = random.OneIn(r, 3)
 	a.Resume = random.OneIn(r, 2)
 	sometimes(r, 4, &a.Slow, logTime(r, time.Millisecond, 50*time.Millisecond))
-	return a
-}
-
-func (c *burst) inherit(r *rand.Rand) Action {
-	if random.OneIn(r, 2) {
-		return c.acquire(r)
-	}
-	a := withDefaults(new(TakeOver))
-	a.From = random.Pick(r, c.workers...)
 	return a
 }
 

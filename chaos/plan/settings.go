@@ -20,8 +20,7 @@ type Settings struct {
 	GrantWithin time.Duration
 	// CoreClients is the number of client processes healed with the core; at least one is healed.
 	CoreClients int
-	// Principals is the number of principals that the client processes are divided among. Processes of one
-	// principal can take over each other's sessions.
+	// Principals is the number of principals that the client processes are divided among.
 	Principals int
 	// RestartAfter is the delay before a process that ended or crashed by itself is started again.
 	RestartAfter time.Duration

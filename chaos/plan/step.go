@@ -172,15 +172,8 @@ type Watch struct {
 // Unwatch ends the watch in a slot.
 type Unwatch struct{ Slot int }
 
-// TakeOver takes over the session that another worker has published. It replaces the worker's own
-// session.
-type TakeOver struct {
-	// From is a worker, such as "c1/w2", of any process.
-	From string
-}
-
-// Leave leaves the worker's session, with its grants, for another worker to take over.
-type Leave struct{}
+// AbandonSession stops the heartbeats of the worker's session, so that it expires with its grants.
+type AbandonSession struct{}
 
 // EndSession ends the worker's session.
 type EndSession struct{}
@@ -205,8 +198,7 @@ var actions = []struct {
 	{"list", new(List)},
 	{"watch", new(Watch)},
 	{"unwatch", new(Unwatch)},
-	{"take-over", new(TakeOver)},
-	{"leave", new(Leave)},
+	{"abandon-session", new(AbandonSession)},
 	{"end-session", new(EndSession)},
 	{"idle", new(Idle)},
 	{"status", new(AskStatus)},
@@ -321,15 +313,9 @@ func (a *Unwatch) fields() []field.Field {
 	return []field.Field{field.Count("slot", &a.Slot, 0, maxSlots-1, 0)}
 }
 
-func (a *TakeOver) fields() []field.Field {
-	return []field.Field{
-		field.Word{At: &a.From, Fallback: "c1/w1", Valid: checkWorker, Samples: []string{"c1/w1", "c2/w1", "c2/w3"}}.Named("from"),
-	}
-}
-
-func (*Leave) fields() []field.Field      { return nil }
-func (*EndSession) fields() []field.Field { return nil }
-func (*Idle) fields() []field.Field       { return nil }
+func (*AbandonSession) fields() []field.Field { return nil }
+func (*EndSession) fields() []field.Field     { return nil }
+func (*Idle) fields() []field.Field           { return nil }
 
 func (a *AskStatus) fields() []field.Field {
 	return []field.Field{field.Word{At: &a.Node, Valid: checkNode, Samples: []string{"n1", "n3"}}.Named("node")}

@@ -63,8 +63,8 @@ const (
 	EndAbandon End = 3
 	// EndSessionToo ends the session.
 	EndSessionToo End = 4
-	// EndLeave leaves the session for others to take over.
-	EndLeave End = 5
+	// EndAbandonSession stops the session's heartbeats, so that it expires.
+	EndAbandonSession End = 5
 	// EndCrash crashes the whole client process.
 	EndCrash End = 6
 )
@@ -91,7 +91,7 @@ var (
 	throughs = []string{Handle: "handle", DoFunc: "do", Client: "client"}
 	ends     = []string{
 		EndRelease: "release", EndKeep: "keep", EndAbandon: "abandon", EndSessionToo: "end-session",
-		EndLeave: "leave", EndCrash: "crash",
+		EndAbandonSession: "abandon-session", EndCrash: "crash",
 	}
 	listings = []string{Locks: "locks", Sessions: "sessions", Waiters: "waiters"}
 )

@@ -47,25 +47,25 @@ type act struct {
 }
 
 // StartClient implements fault.Clients.
-func (w *Cluster) StartClient(name string, resume bool) error {
+func (w *Cluster) StartClient(name string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c, err := w.client(name)
 	if err != nil || c.child != nil {
 		return err
 	}
-	return c.start(resume)
+	return c.start()
 }
 
 // start starts a process; world.mu is held.
-func (c *clientProcess) start(resume bool) error {
+func (c *clientProcess) start() error {
 	w := c.world
 	c.incarnation++
 	c.done, c.undelivered = false, nil
 	s := &session{client: c, book: &eventLog{now: w.Now}, acts: map[uint64]*act{}}
 	w.sessions = append(w.sessions, s)
 	begin := encoded(agent.Begin{
-		Plan: w.planText, Client: c.name, Number: uint64(c.number), Incarnation: c.incarnation, Resume: resume, Healed: w.healed,
+		Plan: w.planText, Client: c.name, Number: uint64(c.number), Incarnation: c.incarnation, Healed: w.healed,
 		Began: w.began, Nodes: w.addresses(), Cluster: clusterName, From: c.from, Dir: w.cfg.Dir,
 		Transport: w.transportOf(c.number, c.incarnation), Redis: w.redisAddresses(),
 	})
@@ -176,8 +176,6 @@ func (s *session) hear(say agent.Request) {
 		board.Publish(say.Publish.Worker, say.Publish.Credential)
 	case say.Find != "":
 		answer.Credential, answer.Found = board.Find(say.Find)
-	case say.Workers != "":
-		answer.Workers = board.Workers(say.Workers)
 	case say.Act != nil:
 		s.decide(say.ID, *say.Act)
 	case say.Still:

@@ -87,7 +87,7 @@ func (w *Cluster) begin(ctx context.Context) error {
 	}
 	fmt.Fprintf(w.cfg.Progress, "%6.1fs  %d nodes serve, %s leads\n", w.Now().Seconds(), len(w.nodes), w.Leader())
 	for _, c := range w.clients {
-		if err := w.StartClient(c.name, false); err != nil {
+		if err := w.StartClient(c.name); err != nil {
 			return err
 		}
 	}

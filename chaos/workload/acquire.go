@@ -306,11 +306,11 @@ func (w *worker) keep(ctx, held context.Context, d time.Duration) bool {
 	return w.wait(ctx, d, held.Done(), w.deps.Healed)
 }
 
-// endOf ends the acquisitions of one step as the step says. After the healing it leaves no session with a lock. That is a
+// endOf ends the acquisitions of one step as the step says. After the healing it abandons no session with a lock. That is a
 // fault, and each waiter that committed it would keep the next one waiting for another TTL.
 func (w *worker) endOf(ctx context.Context, v lockRequest, holdings []*holding) {
 	end := v.End
-	if end == plan.EndLeave && w.healed() {
+	if end == plan.EndAbandonSession && w.healed() {
 		end = plan.EndSessionToo
 	}
 	switch end {
@@ -327,8 +327,8 @@ func (w *worker) endOf(ctx context.Context, v lockRequest, holdings []*holding) 
 	case plan.EndSessionToo:
 		w.slot.give(ctx, w.name, v.session, history.OpEndSession)
 		w.drop(holdings)
-	case plan.EndLeave:
-		w.slot.give(ctx, w.name, v.session, history.OpLeave)
+	case plan.EndAbandonSession:
+		w.slot.give(ctx, w.name, v.session, history.OpAbandonSession)
 		w.drop(holdings)
 	case plan.EndCrash:
 		w.deps.Crash()

@@ -19,11 +19,11 @@ func position(p client.Position) history.Position {
 func change(e client.Event) history.Change {
 	c := history.Change{
 		Position: position(e.Position), Kind: history.ChangeKind(e.Kind), Time: time.Duration(e.Time),
-		Path: e.Path, Session: uint64(e.Session), Incarnation: e.Incarnation, Owner: uint64(e.Owner), Mode: history.Mode(e.Mode),
+		Path: e.Path, Session: uint64(e.Session), Owner: uint64(e.Owner), Mode: history.Mode(e.Mode),
 		Token: uint64(e.Token), Floor: uint64(e.Floor), Previous: uint64(e.Previous),
 		Count: e.Count, Permits: e.Permits, Waiter: uint64(e.Waiter), Sequence: e.Sequence,
 		Until: time.Duration(e.Until), Reason: history.EndReason(e.Reason), Term: e.Term, Name: e.Node,
-		Revocation: e.Revocation, TTL: e.TTL, Age: e.Age,
+		Revocation: e.Revocation, Age: e.Age,
 	}
 	if e.Value != nil {
 		c.Value = value(*e.Value)
@@ -72,7 +72,7 @@ func locks(all []client.LockInfo) []history.Lock {
 
 func session(s client.SessionInfo) history.SessionInfo {
 	return history.SessionInfo{
-		Session: uint64(s.Session), Incarnation: s.Incarnation, State: history.SessionState(s.State), Ended: s.Ended,
+		Session: uint64(s.Session), State: history.SessionState(s.State), Ended: s.Ended,
 		Principal: s.Principal, Label: s.Label, TTL: s.TTL, Grace: s.Grace, Silence: s.Silence,
 		Grants: s.Grants, Waiters: s.Waiters, Opened: position(s.Opened),
 	}

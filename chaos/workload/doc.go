@@ -5,5 +5,5 @@
 //
 // [Run] runs one incarnation of a process, which can be paused between any two instructions for any
 // time, or killed at any moment. Two things outlive it: the [Board], where workers publish sessions
-// for others to take over, and the [Guarded] resources that the locks guard.
+// and lease secrets, and the [Guarded] resources that the locks guard.
 package workload

@@ -42,8 +42,8 @@ func TestConversionWithoutAnAnswer(t *testing.T) {
 		step c1/w1 acquire path=/a keep=1s become=shared
 		step c2/w1 think=100ms acquire path=/a mode=shared keep=100ms
 	`, func(w *world) {
-		c1 := w.start("c1", false)
-		w.start("c2", false)
+		c1 := w.start("c1")
+		w.start("c2")
 		w.pass(200 * time.Millisecond)
 		for _, n := range w.cluster.Names() {
 			w.cluster.Net().PartitionOneWay(n, c1.host)
@@ -69,8 +69,8 @@ func TestSlowClockBreaksExclusion(t *testing.T) {
 		step c2/w1 think=1s acquire path=/a keep=1s
 	`, func(w *world) {
 		w.clocks["c1"] = clock.NewProcess(clock.NewTrue(), clock.Million/2, 0).Clocks(gate.New())
-		c1 := w.start("c1", false)
-		w.start("c2", false)
+		c1 := w.start("c1")
+		w.start("c2")
 		w.pass(2 * time.Second)
 		for _, n := range w.cluster.Names() {
 			w.cluster.Net().Partition(c1.host, n)

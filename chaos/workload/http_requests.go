@@ -77,7 +77,7 @@ func (s *httpSession) recordError(sending traffic.Sending, err error) {
 		return
 	}
 	if reason := reasonOf(err); strings.HasPrefix(reason, "session_") || reason == "not_yours" { // a restore ends all secrets
-		sending = s.sendingOf(&lockstepv1.BindSession{Session: s.id, Incarnation: 1})
+		sending = s.sendingOf(&lockstepv1.BindSession{Session: s.id})
 		sending.Attempt++
 		s.observer().Request(sending)
 	}

@@ -68,7 +68,7 @@ func (w *worker) httpSession(ctx context.Context, a *plan.HTTPSession) (got bool
 }
 
 func (s *httpSession) callOf(operation history.Operation) history.Call {
-	return history.Call{Worker: s.name, Operation: operation, Session: s.id, Incarnation: 1, HTTP: true}
+	return history.Call{Worker: s.name, Operation: operation, Session: s.id, HTTP: true}
 }
 
 func (s *httpSession) callOnLock(operation history.Operation) history.Call {
@@ -81,7 +81,7 @@ func (s *httpSession) callOnLock(operation history.Operation) history.Call {
 // next returns the header of the next request.
 func (s *httpSession) next() *lockstepv1.RequestHeader {
 	s.sequence++
-	return &lockstepv1.RequestHeader{Session: s.id, Incarnation: 1, Sequence: s.sequence, AcknowledgedThrough: s.sequence - 1}
+	return &lockstepv1.RequestHeader{Session: s.id, Sequence: s.sequence, AcknowledgedThrough: s.sequence - 1}
 }
 
 // begin opens the session.
@@ -100,12 +100,12 @@ func (s *httpSession) begin(ctx context.Context) bool {
 	s.id = answer.GetSessionOpened().GetSession()
 	s.neighbour = s.http.newest.Swap(s.id)
 	s.acknowledged(history.BeatOpen, sent)
-	s.returned(op, history.Return{Outcome: history.OutcomeOK, Session: s.id, Incarnation: 1})
+	s.returned(op, history.Return{Outcome: history.OutcomeOK, Session: s.id})
 	return true
 }
 
 func (s *httpSession) acknowledged(what history.Beat, sent time.Duration) {
-	s.record.Record(history.Sent{Client: s.cfg.Client, Session: s.id, Incarnation: 1, What: what, Sending: sent, TTL: s.ttl, Grace: s.grace})
+	s.record.Record(history.Sent{Client: s.cfg.Client, Session: s.id, What: what, Sending: sent, TTL: s.ttl, Grace: s.grace})
 }
 
 // take acquires the lock. After a failure the caller must end the session, which withdraws the request.

@@ -10,7 +10,7 @@ import (
 
 	"lockstep/chaos/observe"
 	"lockstep/chaos/plan"
-	"lockstep/client"
+	"lockstep/internal/traffic"
 	"lockstep/linearizability/history"
 )
 
@@ -57,7 +57,7 @@ func (w *worker) lease(ctx context.Context, a *plan.Lease) bool {
 	case a.To != "":
 		w.old = leaseUse{}           // a release would end the lease while the heir acts
 		letter, _ := json.Marshal(t) // histories have such calls, too
-		w.deps.Board.Publish(mailbox(a.To), client.Credential{Secret: letter})
+		w.deps.Board.Publish(mailbox(a.To), traffic.Credential{Secret: letter})
 	case a.Abandons:
 		w.old = t
 	default:
@@ -139,7 +139,7 @@ func (w *worker) inherit(ctx context.Context, a *plan.Inherit) bool {
 	if letter, _ := w.deps.Board.Find(mailbox(w.name)); json.Unmarshal(letter.Secret, &t) != nil {
 		return false
 	}
-	w.deps.Board.Publish(mailbox(w.name), client.Credential{}) // a later step could not know whether a release is on its way
+	w.deps.Board.Publish(mailbox(w.name), traffic.Credential{}) // a later step could not know whether a release is on its way
 	t = w.adopt(t, a.HTTP)
 	w.extendLease(ctx, t, 0)
 	w.holdLease(ctx, t, a.Keep, 0)

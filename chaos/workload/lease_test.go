@@ -19,8 +19,8 @@ func TestALeaseChangesHandsAndItsSecretIsReused(t *testing.T) {
 		step c2/w1 think=7s inherit keep=100ms
 		step c2/w1 think=100ms reuse acquire=yes extend=yes release=yes
 	`, func(w *world) {
-		w.start("c1", false)
-		w.start("c2", false)
+		w.start("c1")
+		w.start("c2")
 		w.pass(15 * time.Second)
 		w.finish()
 		w.whole()

@@ -24,7 +24,6 @@ var sentinels = []struct {
 	{client.ReasonOrder, "ErrOrder"},
 	{client.ReasonPermits, "ErrPermits"},
 	{client.ReasonNamespaceInUse, "ErrNamespaceInUse"},
-	{client.ReasonTakenOver, "ErrSuperseded"},
 	{client.ReasonNewEpoch, "ErrNewEpoch"},
 	{client.ErrSessionExpired, "ErrSessionExpired"},
 	{client.ReasonNotHeld, "ErrNotHeld"},
@@ -61,8 +60,8 @@ func judge(op history.Operation, err error) (history.Outcome, string) {
 	case goesOn(op) && !errors.Is(err, client.ReasonNotHeld):
 		return history.OutcomeUnknown, name
 	case op == history.OpAcquire || op == history.OpTry || op == history.OpConvert || op == history.OpSetValue || op == history.OpSetRules:
-		// A grant that arrived in the meantime may exist in the session, for its new process or
-		// until the session ended. A written value or a rule outlives the session.
+		// A grant that arrived in the meantime may exist until the session ends. A written value or a
+		// rule outlives the session.
 		if errors.Is(err, client.ErrSessionExpired) || errors.Is(err, client.ErrLost) && !errors.Is(err, client.ReasonNotHeld) {
 			return history.OutcomeUnknown, name
 		}
@@ -72,7 +71,7 @@ func judge(op history.Operation, err error) (history.Outcome, string) {
 
 // goesOn reports whether an operation continues in the background after it has returned an error.
 func goesOn(op history.Operation) bool {
-	return op == history.OpRelease || op == history.OpEndSession || op == history.OpLeave
+	return op == history.OpRelease || op == history.OpEndSession
 }
 
 func itoa(n int) string { return strconv.Itoa(n) }

@@ -13,6 +13,7 @@ import (
 	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
 	"lockstep/client"
+	"lockstep/internal/traffic"
 	"lockstep/linearizability/history"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
@@ -26,9 +27,6 @@ type Config struct {
 	Client string
 	// Incarnation counts the processes of that name, from 1.
 	Incarnation int
-	// Resume lets the workers first take over the sessions that they published in an earlier
-	// incarnation.
-	Resume bool
 }
 
 // Deps are the dependencies of a process; all but HTTP, Redis, Rushes, Serves, Tours, Idle and IdleSession are required.
@@ -185,11 +183,9 @@ type process struct {
 	listening sync.WaitGroup
 
 	mu sync.Mutex
-	// slots holds the workers' sessions, in the plan's order.
-	slots []*slot
 	// ended holds the sessions that this process has ended itself.
 	ended map[sessionID]bool
-	// hands counts the one-off workers created for orders.
+	// hands counts the one-off workers outside the plan.
 	hands int
 }
 
@@ -222,7 +218,6 @@ func (p *process) createWorkers(specs []plan.Worker) []*worker {
 	for _, s := range specs {
 		if s.Shares == "" {
 			slots[s.Name] = newSlot(p, s.FullName())
-			p.slots = append(p.slots, slots[s.Name])
 		}
 	}
 	var workers []*worker
@@ -234,7 +229,6 @@ func (p *process) createWorkers(specs []plan.Worker) []*worker {
 			w.slot = slots[s.Shares]
 			if w.slot == nil {
 				w.slot = newSlot(p, w.name)
-				p.slots = append(p.slots, w.slot)
 			}
 		}
 		w.slot.users.Add(1)
@@ -274,8 +268,8 @@ func in(s *client.Session, c history.Call) history.Call {
 	if s == nil {
 		return c
 	}
-	c.Session, c.Incarnation = uint64(s.ID()), s.Credential().Incarnation
-	c.Cluster = s.Credential().Cluster
+	c.Session = uint64(s.ID())
+	c.Cluster = traffic.CredentialOf(s).Cluster
 	return c
 }
 

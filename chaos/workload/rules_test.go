@@ -26,8 +26,8 @@ func TestRulesAndPermits(t *testing.T) {
 		step c2/w2 think=1500ms rules path=/a queue=hybrid step=20ms
 		step c2/w2 burst path=/a/c size=3 ranked=yes
 	`, func(w *world) {
-		w.start("c1", false)
-		w.start("c2", false)
+		w.start("c1")
+		w.start("c2")
 		w.pass(10 * time.Second)
 		w.finish()
 		w.whole()

@@ -9,6 +9,7 @@ import (
 	"lockstep/chaos/plan"
 	"lockstep/client"
 	"lockstep/client/validity"
+	"lockstep/internal/traffic"
 	"lockstep/linearizability/history"
 )
 
@@ -17,13 +18,12 @@ type slot struct {
 	p *process
 	// worker is the name under which the session is published.
 	worker string
-	// secret means that the session is not published here, because its owner has already published
-	// it.
+	// secret means that the session is not published.
 	secret bool
 	// users counts the workers that are not done yet.
 	users users
 
-	// busy has an element while a worker opens, ends or hands over the session.
+	// busy has an element while a worker opens, ends or abandons the session.
 	busy    chan struct{}
 	mu      sync.Mutex
 	current *client.Session
@@ -133,27 +133,13 @@ func graceOf(ttl time.Duration, g plan.Grace) time.Duration {
 
 // opened records a new session and follows it.
 func (s *slot) opened(op uint64, session *client.Session) {
-	c := session.Credential()
-	s.p.returned(op, history.Return{Outcome: history.OutcomeOK, Session: uint64(c.Session), Incarnation: c.Incarnation})
+	c := traffic.CredentialOf(session)
+	s.p.returned(op, history.Return{Outcome: history.OutcomeOK, Session: c.Session})
 	if !s.secret {
 		s.p.deps.Board.Publish(s.worker, c)
 	}
 	s.set(session)
 	s.p.listen(session)
-}
-
-// takeOver ends the current session and takes over a published one. The caller must have called
-// take.
-func (s *slot) takeOver(ctx context.Context, worker string, c client.Credential) *client.Session {
-	s.vacate(ctx, worker)
-	op := s.p.call(history.Call{Worker: worker, Operation: history.OpTakeOver, Session: uint64(c.Session), Cluster: c.Cluster})
-	session, err := s.p.client.TakeOver(ctx, c)
-	if err != nil {
-		s.p.failed(op, history.OpTakeOver, err)
-		return nil
-	}
-	s.opened(op, session)
-	return session
 }
 
 // vacate ends the current session if it is alive. The caller must have called take.
@@ -166,8 +152,7 @@ func (s *slot) vacate(ctx context.Context, worker string) bool {
 	return s.p.part(ctx, worker, session, history.OpEndSession)
 }
 
-// end ends the current session if it is alive; leave leaves it for others to take over. Both wait
-// for the answer.
+// end ends the current session if it is alive, and waits for the response.
 func (s *slot) end(ctx context.Context, worker string) bool {
 	if !s.take(ctx) {
 		return false
@@ -176,11 +161,11 @@ func (s *slot) end(ctx context.Context, worker string) bool {
 	return s.vacate(ctx, worker)
 }
 
-func (s *slot) leave(ctx context.Context, worker string) bool {
-	return s.give(ctx, worker, s.live(), history.OpLeave)
+func (s *slot) abandon(ctx context.Context, worker string) bool {
+	return s.give(ctx, worker, s.live(), history.OpAbandonSession)
 }
 
-// give ends or leaves a session, which may be a former one of the slot.
+// give ends or abandons a session, which may be a former one of the slot.
 func (s *slot) give(ctx context.Context, worker string, session *client.Session, operation history.Operation) bool {
 	if session == nil || !s.take(ctx) {
 		return false
@@ -195,30 +180,30 @@ func (s *slot) give(ctx context.Context, worker string, session *client.Session,
 	return s.p.part(ctx, worker, session, operation)
 }
 
-// part ends or leaves a session.
+// part ends or abandons a session.
 func (p *process) part(ctx context.Context, worker string, session *client.Session, operation history.Operation) bool {
 	op := p.call(in(session, history.Call{Worker: worker, Operation: operation}))
-	do := session.End
-	if operation == history.OpLeave {
-		do = session.Leave
+	var err error
+	if operation == history.OpAbandonSession {
+		traffic.Abandon(session)
 	} else {
 		p.mu.Lock()
 		p.ended[idOf(session)] = true
 		p.mu.Unlock()
+		err = session.End(ctx)
 	}
-	err := do(ctx)
 	p.validities.pollAll()
 	return p.concluded(op, operation, err)
 }
 
 // listen records the state changes of a session until it is over, and the end of its context.
 func (p *process) listen(session *client.Session) {
-	c, events := session.Credential(), session.Events()
+	c, events := traffic.CredentialOf(session), session.Events()
 	record := history.RecorderIn{Cluster: c.Cluster, Next: p.record}
 	context.AfterFunc(session.Context(), func() {
 		p.mono.Now() // a stopped process records nothing
 		record.Record(history.Session{
-			Client: p.cfg.Client, Session: uint64(c.Session), Incarnation: c.Incarnation, State: history.SessionExpired,
+			Client: p.cfg.Client, Session: c.Session, State: history.SessionExpired,
 			Cause: context.Cause(session.Context()).Error(), Told: true,
 		})
 	})
@@ -231,7 +216,7 @@ func (p *process) listen(session *client.Session) {
 			}
 			p.mu.Unlock()
 			news := history.Session{
-				Client: p.cfg.Client, Session: uint64(c.Session), Incarnation: c.Incarnation, State: state,
+				Client: p.cfg.Client, Session: c.Session, State: state,
 				TTL: session.TTL(), Grace: session.Grace(), Told: true,
 			}
 			if e.Cause != nil {

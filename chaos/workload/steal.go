@@ -10,6 +10,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/chaos/plan"
 	"lockstep/client"
+	"lockstep/internal/traffic"
 	"lockstep/linearizability/history"
 	"lockstep/transport"
 )
@@ -52,8 +53,8 @@ func (w *worker) steal(ctx context.Context, a *plan.Steal) bool {
 		return false
 	}
 	defer own.end(ctx, w.name)
-	op := w.call(history.Call{Worker: w.name, Operation: history.OpSteal, Session: uint64(victim.Session)})
-	got, err := w.speakFor(ctx, a.Node, victim, session.Credential())
+	op := w.call(history.Call{Worker: w.name, Operation: history.OpSteal, Session: victim.Session})
+	got, err := w.speakFor(ctx, a.Node, victim, traffic.CredentialOf(session))
 	switch {
 	case got != "":
 		w.returned(op, history.Return{Outcome: history.OutcomeOK, Detail: got})
@@ -66,7 +67,7 @@ func (w *worker) steal(ctx context.Context, a *plan.Steal) bool {
 }
 
 // bindElsewhere moves the events of a session to a connection that nobody uses.
-func (w *worker) bindElsewhere(ctx context.Context, node string, victim client.Credential) error {
+func (w *worker) bindElsewhere(ctx context.Context, node string, victim traffic.Credential) error {
 	ctx, cancel := w.within(ctx, stealTimeout)
 	defer cancel()
 	conn, err := w.deps.Network.Dial(ctx, w.deps.Address(node))
@@ -83,7 +84,7 @@ func (w *worker) bindElsewhere(ctx context.Context, node string, victim client.C
 
 // speakFor asks a node for what only the victim's client may have, and returns what it got. It then
 // confuses the node about which secrets were shown, to prepare the next attempt.
-func (w *worker) speakFor(ctx context.Context, node string, victim, own client.Credential) (got string, err error) {
+func (w *worker) speakFor(ctx context.Context, node string, victim, own traffic.Credential) (got string, err error) {
 	ctx, cancel := w.within(ctx, stealTimeout)
 	defer cancel()
 	t := &w.theft
@@ -120,13 +121,13 @@ func (w *worker) speakFor(ctx context.Context, node string, victim, own client.C
 }
 
 // beatFor sends a heartbeat for the victim.
-func beatFor(ctx context.Context, conn transport.Conn, victim client.Credential) (got string, err error) {
+func beatFor(ctx context.Context, conn transport.Conn, victim traffic.Credential) (got string, err error) {
 	r, err := openRaw(ctx, conn, transport.PurposeHeartbeat)
 	if err != nil {
 		return "", err
 	}
 	defer r.stream.Reset()
-	beat := &lockstepv1.Heartbeat{Session: uint64(victim.Session), Incarnation: victim.Incarnation}
+	beat := &lockstepv1.Heartbeat{Session: victim.Session}
 	bundle := &lockstepv1.SendHeartbeats{Heartbeats: []*lockstepv1.Heartbeat{beat}}
 	reply := new(lockstepv1.NodeFrame)
 	err = r.ask(reply, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: bundle}})
@@ -139,9 +140,9 @@ func beatFor(ctx context.Context, conn transport.Conn, victim client.Credential)
 }
 
 // askFor tries to read, end and bind the victim's session with wrong secrets.
-func (r *raw) askFor(victim, own client.Credential) (got string, err error) {
-	session := uint64(victim.Session)
-	header := &lockstepv1.RequestHeader{Session: session, Incarnation: victim.Incarnation, Sequence: 1}
+func (r *raw) askFor(victim, own traffic.Credential) (got string, err error) {
+	session := victim.Session
+	header := &lockstepv1.RequestHeader{Session: session, Sequence: 1}
 	for _, f := range []*lockstepv1.ClientFrame{
 		{Id: 1, Body: &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: session}}},
 		{Id: 2, Body: &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: header}}},
@@ -160,9 +161,9 @@ func (r *raw) askFor(victim, own client.Credential) (got string, err error) {
 	return "", nil
 }
 
-func binding(c client.Credential, secret []byte) *lockstepv1.ClientFrame_BindSession {
+func binding(c traffic.Credential, secret []byte) *lockstepv1.ClientFrame_BindSession {
 	return &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{
-		Session: uint64(c.Session), Incarnation: c.Incarnation, Secret: secret,
+		Session: c.Session, Secret: secret,
 	}}
 }
 
@@ -216,7 +217,7 @@ func (r *raw) next(answer proto.Message) error {
 
 // confuse sends two requests with the same ID. The first binds the attacker's own session, the
 // second the victim's with a wrong secret.
-func (r *raw) confuse(victim, own client.Credential) (got string, err error) {
+func (r *raw) confuse(victim, own traffic.Credential) (got string, err error) {
 	const id = 7
 	if err := r.send(
 		&lockstepv1.ClientFrame{Id: id, Body: binding(own, own.Secret)},

@@ -122,8 +122,8 @@ func (t target) Stop(name string) error {
 	return nil
 }
 
-func (t target) StartClient(name string, resume bool) error {
-	t.start(name, resume)
+func (t target) StartClient(name string) error {
+	t.start(name)
 	return nil
 }
 
@@ -180,7 +180,7 @@ func TestDrawnPlans(t *testing.T) {
 func playPlan(w *world, target target) {
 	t, ctx := w.t, context.Background()
 	for _, name := range w.plan.Clients() {
-		w.start(name, false)
+		w.start(name)
 	}
 	n := nemesis.New(w.plan, target, w.record)
 	assert.NoError(t, n.Play(ctx))

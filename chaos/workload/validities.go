@@ -254,7 +254,7 @@ func (b *validities) noteLocked(h *holding, asked, boot time.Duration, st client
 func (b *validities) saying(h *holding, st client.GrantState) history.Valid {
 	g := h.grant
 	return history.Valid{
-		Client: b.p.cfg.Client, Worker: h.worker, Session: uint64(g.Session().ID()), Incarnation: g.Session().Credential().Incarnation,
+		Client: b.p.cfg.Client, Worker: h.worker, Session: uint64(g.Session().ID()),
 		Owner: uint64(g.Owner()), Path: g.Path(), Mode: history.Mode(st.Mode), Token: uint64(st.Token),
 	}
 }

@@ -3,7 +3,6 @@ package workload
 import (
 	"context"
 	"slices"
-	"time"
 
 	"lockstep/chaos/plan"
 	"lockstep/client"
@@ -53,9 +52,6 @@ const (
 func (w *worker) run(ctx context.Context) {
 	defer w.unwatchAll()
 	defer w.theft.end()
-	if w.cfg.Resume && w.slot.worker == w.name {
-		w.resume(ctx)
-	}
 	for round := 0; (w.spec.Rounds == 0 || round < w.spec.Rounds) && len(w.spec.Steps) > 0; round++ {
 		if !w.round(ctx) {
 			break
@@ -134,10 +130,8 @@ func (w *worker) do(ctx context.Context, action plan.Action) bool {
 		return true
 	case *plan.Unwatch:
 		return w.unwatch(a.Slot)
-	case *plan.TakeOver:
-		return w.takeOver(ctx, a)
-	case *plan.Leave:
-		return w.slot.leave(ctx, w.name)
+	case *plan.AbandonSession:
+		return w.slot.abandon(ctx, w.name)
 	case *plan.EndSession:
 		return w.slot.end(ctx, w.name)
 	case *plan.Revoke:
@@ -178,46 +172,4 @@ func (w *worker) open(ctx context.Context, a *plan.OpenSession) bool {
 	}
 	defer w.slot.free()
 	return w.slot.open(ctx, w.name, a.TTL, a.Grace) != nil
-}
-
-func (w *worker) takeOver(ctx context.Context, a *plan.TakeOver) bool {
-	c, found := w.deps.Board.Find(a.From)
-	if !found {
-		return false
-	}
-	if live := w.slot.live(); live != nil && live.ID() == c.Session {
-		return false
-	}
-	return w.succeed(ctx, c)
-}
-
-// resume takes over the session that this worker published in an earlier incarnation.
-func (w *worker) resume(ctx context.Context) {
-	if c, found := w.deps.Board.Find(w.name); found {
-		w.succeed(ctx, c)
-	}
-}
-
-// takeOverTimeout bounds a take-over, which would never end without a quorum.
-const takeOverTimeout = 10 * time.Second
-
-// succeed takes over a session with all its grants.
-func (w *worker) succeed(ctx context.Context, c client.Credential) bool {
-	if !w.slot.take(ctx) {
-		return false
-	}
-	defer w.slot.free()
-	ctx, cancel := w.within(ctx, takeOverTimeout)
-	defer cancel()
-	session := w.slot.takeOver(ctx, w.name, c)
-	if session == nil {
-		return false
-	}
-	for _, g := range session.Grants() {
-		h := w.validities.follow(g, w.name, false)
-		w.kept = append(w.kept, h)
-		w.last = h
-		w.act(ctx, h, true)
-	}
-	return true
 }

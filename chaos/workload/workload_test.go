@@ -37,8 +37,7 @@ func TestEveryStep(t *testing.T) {
 		step c1/w1 watch slot=0 resume=yes
 		step c1/w1 acquire path=/e end=end-session
 		step c1/w1 acquire path=/e through=do keep=10ms
-		step c1/w1 acquire path=/f end=leave
-		step c1/w1 take-over from=c1/w1
+		step c1/w1 acquire path=/f end=abandon-session
 		step c1/w1 acquire path=/f timeout=20ms
 		step c1/w1 acquire path=/h wait=0s
 		step c1/w1 burst path=/i size=100
@@ -57,8 +56,8 @@ func TestEveryStep(t *testing.T) {
 		step c2/w2 acquire path=/a mode=shared keep=100ms
 		step c2/w2 acquire path=/g end=keep
 	`, func(w *world) {
-		w.start("c1", false)
-		w.start("c2", false)
+		w.start("c1")
+		w.start("c2")
 		w.pass(30 * time.Second)
 		w.finish()
 		w.whole()
@@ -97,8 +96,8 @@ func TestValiditiesAreAskedToTheirEnd(t *testing.T) {
 		step c1/w1 acquire path=/a keep=20s
 		step c2/w1 think=1s acquire path=/a keep=1s
 	`, func(w *world) {
-		c1 := w.start("c1", false)
-		w.start("c2", false)
+		c1 := w.start("c1")
+		w.start("c2")
 		w.pass(2 * time.Second)
 		for _, n := range w.cluster.Names() {
 			w.cluster.Net().Partition(c1.host, n)
@@ -138,8 +137,8 @@ func TestZombieIsRefused(t *testing.T) {
 		step c1/w1 acquire path=/a keep=5s end=abandon
 		step c2/w1 think=1s acquire path=/a keep=20s
 	`, func(w *world) {
-		c1 := w.start("c1", false)
-		w.start("c2", false)
+		c1 := w.start("c1")
+		w.start("c2")
 		w.pass(2 * time.Second)
 		for _, n := range w.cluster.Names() {
 			w.cluster.Net().Partition(c1.host, n)
@@ -163,81 +162,6 @@ func TestZombieIsRefused(t *testing.T) {
 	})
 }
 
-// TestTakeOvers covers a take-over by another process while the first is alive, by another process
-// after the first left, and by the same process after a crash.
-func TestTakeOvers(t *testing.T) {
-	for name, c := range map[string]struct {
-		do   func(w *world, c1, c2 *running)
-		want history.SessionState
-	}{
-		"usurped": {func(_ *world, _, c2 *running) {
-			c2.orders <- fault.Order{Kind: fault.OrderTakeOver, From: "c1"}
-		}, history.SessionExpired},
-		"left": {func(w *world, c1, c2 *running) {
-			c1.orders <- fault.Order{Kind: fault.OrderLeave}
-			w.pass(100 * time.Millisecond)
-			c2.orders <- fault.Order{Kind: fault.OrderTakeOver, From: "c1"}
-		}, history.SessionExpired},
-		"crashed": {func(w *world, c1, _ *running) {
-			w.cluster.Net().Crash(c1.host)
-			w.halt("c1")
-			w.start("c1", true)
-		}, history.SessionExpired},
-	} {
-		t.Run(name, func(t *testing.T) {
-			inWorld(t, `
-				plan 2
-				set ttl=3s
-				step c1/w1 acquire path=/a end=keep
-				step c1/w1 think=10s release
-				step c2/w1 think=1s list
-			`, func(w *world) {
-				c1, c2 := w.start("c1", false), w.start("c2", false)
-				w.pass(2 * time.Second)
-				c.do(w, c1, c2)
-				w.pass(10 * time.Second)
-				w.finish()
-				w.whole()
-				assert.Equal(t, 1, w.outcomes(history.OpTakeOver)[history.OutcomeOK])
-				incarnations := map[uint32]int{}
-				for _, s := range of[history.Session](w) {
-					incarnations[s.Incarnation]++
-				}
-				assert.NotZero(t, incarnations[2])
-			})
-		})
-	}
-}
-
-// TestUsurpersDoNotMultiply checks that processes that repeatedly take over each other's sessions
-// take over only what the workers have published, and nothing twice.
-func TestUsurpersDoNotMultiply(t *testing.T) {
-	inWorld(t, `
-		plan 2
-		set ttl=3s
-		worker c1/w1 rounds=0
-		step c1/w1 think=500ms acquire path=/a keep=100ms
-		worker c2/w1 rounds=0
-		step c2/w1 think=500ms acquire path=/a keep=100ms
-	`, func(w *world) {
-		c1, c2 := w.start("c1", false), w.start("c2", false)
-		w.pass(2 * time.Second)
-		for range 10 {
-			c1.orders <- fault.Order{Kind: fault.OrderTakeOver, From: "c2"}
-			c2.orders <- fault.Order{Kind: fault.OrderTakeOver, From: "c1"}
-			w.pass(500 * time.Millisecond)
-		}
-		w.pass(10 * time.Second)
-		w.finish()
-		w.whole()
-		n := 0
-		for _, c := range w.outcomes(history.OpTakeOver) {
-			n += c
-		}
-		assert.Equal(t, 20, n)
-	})
-}
-
 // TestProcessCrashesItself also checks that a supervisor can start the process again.
 func TestProcessCrashesItself(t *testing.T) {
 	inWorld(t, `
@@ -245,14 +169,14 @@ func TestProcessCrashesItself(t *testing.T) {
 		set ttl=3s
 		step c1/w1 think=1s acquire path=/a end=crash
 	`, func(w *world) {
-		w.start("c1", false)
+		w.start("c1")
 		w.pass(2 * time.Second)
 		require.Error(t, <-w.processes["c1"].done, "it ended before it was through")
 		w.plan.Workers[0].Steps[0].Do.(*plan.Acquire).End = plan.EndRelease
-		w.start("c1", true)
+		w.start("c1")
 		w.pass(5 * time.Second)
 		w.finish()
-		assert.Equal(t, 1, w.outcomes(history.OpTakeOver)[history.OutcomeOK])
+		assert.GreaterOrEqual(t, w.outcomes(history.OpAcquire)[history.OutcomeOK], 2, "the new process acquires the lock, too")
 	})
 }
 
@@ -265,7 +189,7 @@ func TestDrawnWorkloads(t *testing.T) {
 			p.Settings.Voters = 3
 			playWorld(t, p, func(w *world) {
 				for _, name := range p.Clients() {
-					w.start(name, false)
+					w.start(name)
 				}
 				for i := range 3 {
 					w.pass(5 * time.Second)
@@ -297,7 +221,7 @@ func (w *world) revive() {
 				w.processes[name].done <- nil
 				continue
 			}
-			w.start(name, true)
+			w.start(name)
 		default:
 		}
 	}

@@ -81,7 +81,7 @@ func playWorld(t *testing.T, p plan.Plan, do func(w *world)) {
 }
 
 // start starts a client process.
-func (w *world) start(name string, resume bool) *running {
+func (w *world) start(name string) *running {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	r := &running{done: make(chan error, 1), orders: make(chan fault.Order, 8), number: 1, clocks: w.cluster.Clocks()}
@@ -99,7 +99,7 @@ func (w *world) start(name string, resume bool) *running {
 	r.stop = stop
 	go func() {
 		r.done <- workload.Run(ctx, workload.Config{
-			Plan: w.plan, Client: name, Incarnation: r.number, Resume: resume,
+			Plan: w.plan, Client: name, Incarnation: r.number,
 		}, workload.Deps{
 			Open: func(ctx context.Context, _ string) (*client.Client, error) {
 				return client.New(ctx, client.DefaultConfig(w.cluster.Addresses()...), client.Deps{

@@ -124,7 +124,6 @@ func status(in *lockstepv1.Status) (out Status) {
 	out.Digest = in.GetDigest()
 	out.DigestIndex = in.GetDigestIndex()
 	out.Uptime = time.Duration(in.GetUptimeNs())
-	out.Behind = time.Duration(in.GetBehindNs())
 	out.Lag = in.GetLag()
 	out.LagTime = time.Duration(in.GetLagNs())
 	out.CountsHidden = in.GetCountsHidden()

@@ -55,9 +55,6 @@ type Status struct {
 	Digest        string        `json:"digest"`
 	DigestIndex   uint64        `json:"digest_index"`
 	Uptime        time.Duration `json:"uptime_ns"`
-	// Behind is the longest time that the leader recently took to acknowledge a heartbeat. If it is
-	// long, the service lengthens TTLs. It is 0 on other nodes.
-	Behind time.Duration `json:"behind_ns,omitempty"`
 	// Lag is the number of committed entries that the node has not applied, as far as a leader has told it. LagTime is 0 while
 	// Quorum is set. Otherwise it is the time since the node last proved that it was up to date, or since it started.
 	Lag     uint64        `json:"lag,omitempty"`

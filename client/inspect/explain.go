@@ -48,11 +48,8 @@ type Blocker struct {
 	// WaitsFor is the path that the holder itself waits for, empty if it does not wait.
 	WaitsFor string `json:"waits_for,omitempty"`
 	// Nested is set if the holder waits for that path in a nested session.
-	Nested bool `json:"nested,omitempty"`
-	// TakeoverWait is the log time until which the holder's session releases nothing, because
-	// another process has just taken it over. It is 0 otherwise.
-	TakeoverWait client.LogTime        `json:"takeover_wait_ns,omitempty"`
-	LockDelay    *client.LockDelayInfo `json:"lock_delay,omitempty"`
+	Nested    bool                  `json:"nested,omitempty"`
+	LockDelay *client.LockDelayInfo `json:"lock_delay,omitempty"`
 	// Ahead is the first of the requests that are ahead in the queue.
 	Ahead *client.WaiterInfo `json:"ahead,omitempty"`
 }

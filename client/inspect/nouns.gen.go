@@ -171,7 +171,6 @@ func fromInTheWay(in *lockstepv1.InTheWay) (out Blocker) {
 	}
 	out.WaitsFor = in.GetWaitsFor()
 	out.Nested = in.GetNested()
-	out.TakeoverWait = client.LogTime(in.GetTakeoverWaitNs())
 	out.LockDelay = fromLockDelay(in.GetLockDelay())
 	if in.GetAhead() != nil {
 		out.Ahead = new(waiterInfo(in.GetAhead()))

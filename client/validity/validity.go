@@ -49,9 +49,6 @@ func (s *Span) Remaining(now Reading) time.Duration {
 	return left
 }
 
-// Cut limits the validity to length, counted from its start.
-func (s *Span) Cut(length time.Duration) { s.length = min(s.length, length) }
-
 // Elapsed returns the longest time that any of the three clocks measured between r and now. It is
 // never negative.
 func (r Reading) Elapsed(now Reading) time.Duration {

@@ -94,11 +94,3 @@ func TestMinGrace(t *testing.T) {
 		t.Run(ttl.String(), func(t *testing.T) { assert.Equal(t, want, validity.MinGrace(ttl)) })
 	}
 }
-
-func TestCutNeverExtendsAValidity(t *testing.T) {
-	span := validity.Since(zero, 2*time.Second)
-	span.Cut(time.Minute)
-	assert.Equal(t, 2*time.Second, span.Remaining(zero))
-	span.Cut(time.Second)
-	assert.Equal(t, time.Second, span.Remaining(zero))
-}

@@ -204,7 +204,7 @@ func nodeConfig(s *settings.Settings) nodes.Config {
 	cfg.Listen = s.Listen
 	cfg.Address = s.AdvertiseAddress()
 	cfg.Members = s.Members
-	cfg.Operators, cfg.Lengthening = s.Operators, int(s.Sessions.Lengthening)
+	cfg.Operators = s.Operators
 	cfg.StopTimeout, cfg.FormAfter = s.Stop.Timeout, s.Form.After
 	cfg.FirstToken = engine.Token(s.Form.FirstToken)
 	cfg.WallTime = true

@@ -19,7 +19,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"lockstep/cmd/lockstepd/internal/exits"
-	"lockstep/engine"
 	"lockstep/internal/settings"
 	"lockstep/internal/survivors"
 	"lockstep/nodes/disk"
@@ -124,10 +123,9 @@ Nothing has been changed. To begin a new epoch with this data, on this node only
 `, configFlag(file))
 		return err
 	}
-	promised := engine.Promises{Lengthening: int(s.Sessions.Lengthening), Hold: keepLeases}
 	begun, old, err := offline.Renew(s.Data, epoch.Config{
 		Cluster: s.Cluster, Node: s.Node, Members: map[string]string{s.Node: addressOf(s, have.End.Servers)},
-		Others: rivals, Now: time.Now(), Promised: promised, Rand: system.Rand(),
+		Others: rivals, Now: time.Now(), KeepLeases: keepLeases, Rand: system.Rand(),
 	}, quiet)
 	if errors.Is(err, epoch.ErrClock) {
 		return coded(exits.Config, "recover: %w", err)
@@ -146,7 +144,7 @@ What to do next:
   2. Remove the data directories of all other nodes. The cluster refuses their old data.
   3. Add each of them:  lockstep members add NODE ADDRESS
      and start it with its empty data directory.
-`, s.Cluster, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.Kept.Explain(promised), configFlag(file))
+`, s.Cluster, begun.Epoch, begun.ClusterID, begun.FirstToken, old, begun.Kept.Explain(keepLeases), configFlag(file))
 	if err == nil && (s.Federation != "" || have.Engine.Routes() != nil) {
 		_, err = fmt.Fprint(out, `
 The cluster belongs to a federation, and SERVES NO PATH until you confirm its routes. After step 1,

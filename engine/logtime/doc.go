@@ -1,3 +1,3 @@
-// Package logtime implements the arithmetic of time: which TTL and grace period fit together, when a
-// deadline passes, and how long a take-over forbids weakening grants. It reads no clock.
+// Package logtime implements the arithmetic of time: which TTL and grace period fit together, and
+// when a deadline passes. It reads no clock.
 package logtime

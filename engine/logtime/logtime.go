@@ -32,24 +32,5 @@ func MinGrace(ttl time.Duration) time.Duration {
 	return (2*ttl + Rate) / (Rate + 1)
 }
 
-// TakeoverWait returns the log time until which nothing may weaken a session's grants after a
-// take-over at from. The wait ends one TTL after the take-over, and one TTL after each leadership
-// that began during the wait, because a new leader does not know until when the old incarnation
-// considers its grants valid. leaderships holds the start times of the last leaderships in
-// ascending order, with 0 for unused elements. complete reports whether it contains all of them.
-//
-// If older start times are missing, TakeoverWait assumes that the wait was pending at the oldest
-// one remembered. The result may be too late, but never too early.
-func TakeoverWait(from Time, ttl time.Duration, leaderships []Time, complete bool) Time {
-	end := Add(from, ttl)
-	for i, began := range leaderships {
-		forgotten := i == 0 && !complete
-		if began > from && (forgotten || began < end) {
-			end = Add(began, ttl)
-		}
-	}
-	return end
-}
-
 // MinElapsed returns the minimum time that passes on any clock while d passes in log time.
 func MinElapsed(d time.Duration) time.Duration { return d - MinGrace(d) }

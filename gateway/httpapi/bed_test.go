@@ -191,7 +191,7 @@ func (u user) open() (_ user, id string, header func(sequence int) string) {
 	r := u.want("200", "Session/OpenSession", `{"secret":%q,"ttlNs":10e9,"graceNs":1e9}`, rand.Text()[:24])
 	id = r.field("sessionOpened", "session")
 	return u.with(headerSession, r.header.Get(headerSession)), id, func(sequence int) string {
-		return fmt.Sprintf(`"header":{"session":%s,"incarnation":1,"sequence":%d}`, id, sequence)
+		return fmt.Sprintf(`"header":{"session":%s,"sequence":%d}`, id, sequence)
 	}
 }
 

@@ -98,7 +98,9 @@ func (c *call) bindAndHandle(ctx context.Context, from *caller, f *lockstepv1.Cl
 			return nil, err
 		}
 	}
-	return handle(ctx, from.Caller, f)
+	response, err := handle(ctx, from.Caller, f)
+	c.restoreSessionIDs(response)
+	return response, err
 }
 
 // handle is serve.Handle with refusals as errors.

@@ -61,7 +61,7 @@ var codes = func() map[string]connect.Code {
 	for code, reasons := range map[connect.Code]string{
 		connect.CodeInvalidArgument:   "invalid secret_reused sequence_reused sequence_window apart spread",
 		connect.CodePermissionDenied:  "forbidden not_yours not_permitted not_bound",
-		connect.CodeNotFound:          "lease_ended lease_unknown not_holder no_grant session_unknown session_expired session_superseded",
+		connect.CodeNotFound:          "lease_ended lease_unknown not_holder no_grant session_unknown session_expired",
 		connect.CodeAborted:           "held timed_out version revoked cancelled deadlock died upgrade_conflict",
 		connect.CodeResourceExhausted: "quota resource_exhausted",
 		connect.CodeUnavailable:       "no_leader no_quorum unknown_outcome busy too_stale stopping no_member old_member moving",

@@ -13,7 +13,7 @@ import (
 // minKeepalive bounds the work for an idle stream.
 const minKeepalive = 250 * time.Millisecond
 
-// follow sends the state of a session and the answers and events after it, until the session is gone or taken over.
+// follow sends the state of a session and the answers and events after it, until the session is gone.
 func (c *call) follow(ctx context.Context, dedicated *serve.Caller, keepalive time.Duration, send sender) error {
 	s := c.sessions[0]
 	if keepalive != 0 && keepalive < minKeepalive {
@@ -47,7 +47,7 @@ func (c *call) follow(ctx context.Context, dedicated *serve.Caller, keepalive ti
 			err = send(&lockstepv1.FollowResponse{Body: &lockstepv1.FollowResponse_Answer{Answer: next}})
 		}
 		over = slices.ContainsFunc(events.GetEvents(), func(ev *lockstepv1.Event) bool {
-			return ev.GetKind() == lockstepv1.EventKind_EVENT_KIND_SESSION_GONE || ev.GetKind() == lockstepv1.EventKind_EVENT_KIND_SESSION_TAKEN_OVER
+			return ev.GetKind() == lockstepv1.EventKind_EVENT_KIND_SESSION_GONE
 		})
 	}
 	return err

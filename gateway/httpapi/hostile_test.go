@@ -116,7 +116,6 @@ func TestPrincipalWithoutRightsCausesNoLogEntry(t *testing.T) {
 			nobody.want("403 forbidden", "Lease/"+method, `{"path":"/x","secret":%q}`, rand.Text())
 			nobody.want("403 forbidden", "Lease/"+method, `{"path":"/x","secret":%q}`, foreign)
 		}
-		nobody.want("403 forbidden", "Session/TakeOverSession", `{"session":1,"nonce":1,"secret":%q}`, rand.Text()[:24])
 		nobody.state("403 forbidden", "LOCK", "one")
 		require.Equal(t, before, b.Node(b.Leader()).Stats().Raft.LastIndex)
 		nobody.want("200", "Lease/Release", bySecret, earlier)

@@ -124,7 +124,7 @@ func FuzzConnection(f *testing.F) {
 		`{"path":"/open/x","waitMs":9,"value":"v","and":[{"path":"/open","of":2}]}`)
 	seed("POST "+acquirePath, "Content-Type: application/grpc-web\r\n", "\x00\x00\x00\x00\x04\x0a\x02/x")
 	seed("POST /lockstep.v1.LeaseService/Release", "Authorization: Basic YTpi\r\n", `{"secret":"0123456789abcdef","token":1}`)
-	seed("POST /lockstep.v1.SessionService/SendHeartbeats", "Lockstep-Session: 1.1.00, 2.1.00\r\n",
+	seed("POST /lockstep.v1.SessionService/SendHeartbeats", "Lockstep-Session: 1.00, 2.00\r\n",
 		`{"heartbeats":[{"session":1},{"session":2}]}`)
 	seed("POST /lockstep.v1.LockService/Watch", "Content-Type: application/connect+json\r\n", "\x00\x00\x00\x00\x02{}")
 	seed("LOCK /open/y", "", `{"ID":"1","Created":"2026-12-28T01:02:03Z"}`)

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -18,24 +17,23 @@ import (
 
 const (
 	headerSession = "Lockstep-Session"
-	sessionFormat = "%d.%d.%x"
+	sessionFormat = "%d.%x"
 	// maxBound is how many sessions a caller remembers as bound.
 	maxBound = 64
 )
 
 // session is the value of a Lockstep-Session header.
 type session struct {
-	id          uint64
-	incarnation uint32
-	secret      string
+	id     uint64
+	secret string
 }
 
-func (s session) String() string { return fmt.Sprintf(sessionFormat, s.id, s.incarnation, s.secret) }
+func (s session) String() string { return fmt.Sprintf(sessionFormat, s.id, s.secret) }
 
 // sessionsOf returns the sessions for which a request acts.
 func sessionsOf(request proto.Message) (ids []uint64) {
 	switch m := request.(type) {
-	case *lockstepv1.BindSession, *lockstepv1.TakeOverSession: // they carry the secret themselves
+	case *lockstepv1.BindSession: // it carries the secret itself
 	case *lockstepv1.SendHeartbeats:
 		for _, h := range m.GetHeartbeats() {
 			ids = append(ids, h.GetSession())
@@ -57,7 +55,7 @@ var errNoSession = invalid("the request names no session: send the header " + he
 func defaultSessions(request proto.Message, presented []session) {
 	if m, is := request.(*lockstepv1.SendHeartbeats); is && len(m.GetHeartbeats()) == 0 {
 		for _, s := range presented {
-			m.Heartbeats = append(m.Heartbeats, &lockstepv1.Heartbeat{Session: s.id, Incarnation: s.incarnation})
+			m.Heartbeats = append(m.Heartbeats, &lockstepv1.Heartbeat{Session: s.id})
 		}
 	}
 	if len(presented) != 1 || !slices.Equal(sessionsOf(request), []uint64{0}) {
@@ -66,7 +64,7 @@ func defaultSessions(request proto.Message, presented []session) {
 	m := request.ProtoReflect()
 	if f := m.Descriptor().Fields().ByName("header"); f != nil {
 		header := m.Mutable(f).Message().Interface().(*lockstepv1.RequestHeader)
-		header.Session, header.Incarnation = presented[0].id, presented[0].incarnation
+		header.Session = presented[0].id
 	} else if f := m.Descriptor().Fields().ByName("session"); f != nil {
 		m.Set(f, protoreflect.ValueOfUint64(presented[0].id))
 	}
@@ -83,7 +81,7 @@ func (c *call) parseSessions(request proto.Message) error {
 	for _, line := range c.header[headerSession] {
 		for text := range strings.SplitSeq(line, ",") {
 			var s session
-			if _, err := fmt.Sscanf(text, sessionFormat+"\n", &s.id, &s.incarnation, &s.secret); err != nil {
+			if _, err := fmt.Sscanf(text, sessionFormat+"\n", &s.id, &s.secret); err != nil {
 				return invalid("the header %s is malformed: send it as OpenSession returned it", headerSession)
 			}
 			presented[s.id], all = s, append(all, s)
@@ -108,22 +106,20 @@ func (c *call) parseSessions(request proto.Message) error {
 	return nil
 }
 
-// setSessionHeader sets the response header for a session that was opened or taken over.
+// setSessionHeader sets the response header for a session that was opened.
 func (c *call) setSessionHeader(request proto.Message, answer *lockstepv1.NodeFrame) {
-	switch m := request.(type) {
-	case *lockstepv1.OpenSession:
-		c.out.Header().Set(headerSession, session{answer.GetSessionOpened().GetSession(), 1, string(m.GetSecret())}.String())
-	case *lockstepv1.TakeOverSession:
-		c.out.Header().Set(headerSession, session{m.GetSession(), answer.GetSessionTakenOver().GetIncarnation(), string(m.GetSecret())}.String())
+	if m, opens := request.(*lockstepv1.OpenSession); opens {
+		c.out.Header().Set(headerSession, session{answer.GetSessionOpened().GetSession(), string(m.GetSecret())}.String())
 	}
 }
 
 func (s session) binding(withoutEvents bool) *lockstepv1.ClientFrame {
-	return frameOf(&lockstepv1.BindSession{Session: s.id, Incarnation: s.incarnation, Secret: []byte(s.secret), WithoutEvents: withoutEvents})
+	return frameOf(&lockstepv1.BindSession{Session: s.id, Secret: []byte(s.secret), WithoutEvents: withoutEvents})
 }
 
 // skipHeartbeat reports whether f should still be sent after binding s failed with err. One refused session must not stop the
-// heartbeats of the others. Its own heartbeat gets an incarnation that nobody has bound, so its result is "not bound".
+// heartbeats of the others. Its own heartbeat is redirected to session 0, whose result is always
+// "not bound": an earlier request with the correct secret may have bound s on this connection.
 func (s session) skipHeartbeat(f *lockstepv1.ClientFrame, err error) bool {
 	heartbeats := f.GetSendHeartbeats().GetHeartbeats()
 	if len(heartbeats) < 2 || reasonOf(err) == 0 {
@@ -131,10 +127,17 @@ func (s session) skipHeartbeat(f *lockstepv1.ClientFrame, err error) bool {
 	}
 	for _, h := range heartbeats {
 		if h.GetSession() == s.id {
-			h.Incarnation = math.MaxUint32
+			h.Session = 0
 		}
 	}
 	return true
+}
+
+// restoreSessionIDs undoes skipHeartbeat in a response. Results are in the order of c.sessions.
+func (c *call) restoreSessionIDs(response *lockstepv1.NodeFrame) {
+	for i, result := range response.GetHeartbeatReply().GetResults() {
+		result.Session = c.sessions[i].id
+	}
 }
 
 // bind binds a session, unless the caller has done so with the same secret.

@@ -139,17 +139,17 @@ func TestEachRequestOfASessionShowsItsSecret(t *testing.T) {
 		proxy := b.user("a", b.Followers()[0])
 		u, id, header := proxy.open()
 		second, secondID, _ := proxy.open()
-		wrong := id + ".1." + strings.Repeat("ab", 18)
+		wrong := id + "." + strings.Repeat("ab", 18)
 		proxy.want("403 not_bound", "Lock/Acquire", exclusive, header(1))
 		second.want("403 not_bound", "Session/GetSession", `{"session":%s}`, id)
 		u.want("200", "Lock/Acquire", exclusive, header(1))
 		proxy.with(headerSession, wrong).want("403 not_yours", "Lock/Acquire", exclusive, header(1))
 		proxy.with(headerSession, "7").want("400 invalid", "Lock/Acquire", exclusive, header(1))
 		beats := second.with(headerSession, wrong).want("200", "Session/SendHeartbeats",
-			`{"heartbeats":[{"session":%s,"incarnation":1},{"session":%s,"incarnation":1}]}`, id, secondID)
-		require.Regexp(t, "STATE_NOT_BOUND.*STATE_ALIVE", beats.body)
+			`{"heartbeats":[{"session":%s},{"session":%s}]}`, id, secondID)
+		require.Regexp(t, `"`+id+`".*STATE_NOT_BOUND.*"`+secondID+`".*STATE_ALIVE`, beats.body)
 		lease := u.want("200", "Lease/Acquire", `{"path":"/y"}`)
-		proxy.with(headerSession, session{uint64(number(lease.field("lease"))), 1, lease.field("secret")}.String()).
+		proxy.with(headerSession, session{uint64(number(lease.field("lease"))), lease.field("secret")}.String()).
 			want("404 session_unknown", "Session/GetSession", `{"session":%s}`, lease.field("lease"))
 
 		b.crash(b.Leader())

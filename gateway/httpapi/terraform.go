@@ -135,8 +135,8 @@ func (c *call) force(path string, token uint64) error {
 	if err != nil {
 		return err
 	}
-	c.sessions = []session{{answer.GetSessionOpened().GetSession(), 1, secret}}
-	header := &lockstepv1.RequestHeader{Session: c.sessions[0].id, Incarnation: 1, Sequence: 1}
+	c.sessions = []session{{answer.GetSessionOpened().GetSession(), secret}}
+	header := &lockstepv1.RequestHeader{Session: c.sessions[0].id, Sequence: 1}
 	_, err = c.ask(c, frameOf(&lockstepv1.Revoke{Header: header, Path: path, Token: token, Now: true, Reason: "force-unlock"}))
 	header.Sequence++
 	_, _ = c.ask(c, frameOf(&lockstepv1.EndSession{Header: header})) // otherwise it expires

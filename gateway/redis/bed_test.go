@@ -156,7 +156,7 @@ func (b *bed) request(format string, args ...any) *lockstepv1.NodeFrame {
 		return answer
 	}
 	session := send(`open_session {ttl_ns: 10000000000 grace_ns: 1000000000 secret: "` + rand.Text() + `"}`).GetSessionOpened().GetSession()
-	header := fmt.Sprintf("header {session: %d incarnation: 1 sequence: 1}", session)
+	header := fmt.Sprintf("header {session: %d sequence: 1}", session)
 	return send(strings.Replace(fmt.Sprintf(format, args...), "HEADER", header, 1))
 }
 

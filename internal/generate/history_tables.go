@@ -9,7 +9,7 @@ import (
 // commands joins the requests of clients and the decisions of the service.
 var commands = union{
 	name: "Command", frame: "ClientFrame", doc: "a request to the service, or one of the service's own decisions",
-	ownKinds: []string{"take_leadership", "tick", "silent", "alive", "expire_session", "lengthen", "raise_cluster_version", "require_routes"},
+	ownKinds: []string{"take_leadership", "tick", "silent", "alive", "expire_session", "raise_cluster_version", "require_routes"},
 	has: func(f protoreflect.FieldDescriptor) bool {
 		return hasField(f, "header") || hasField(f, "secret") && f.Name() != "bind_session" && f.Name() != "await_lease"
 	},
@@ -23,7 +23,7 @@ var commands = union{
 		{key: "term", typ: "uint64", doc: "is the term in which the service decided"},
 		{key: "observed_ns", typ: "time.Duration", doc: "is how long the leader has observed a session's silence"},
 		{key: "secret_hash", typ: "string", doc: "is in hex. For a session, only the log has it"},
-		{key: "principal", typ: "string", doc: "opens or takes over a session. Only the log has it"},
+		{key: "principal", typ: "string", doc: "opens a session. Only the log has it"},
 	},
 }
 
@@ -96,7 +96,7 @@ var ownEnums = []string{"Operation", "Outcome", "Beat", "WatchStep", "PhaseName"
 // omitted lists the fields that histories do not hold.
 var omitted = []string{
 	// Secrets.
-	"OpenSession.secret", "BindSession.secret", "TakeOverSession.secret", "AcquireLease.secret", "ExtendLease.secret", "ReleaseLease.secret",
+	"OpenSession.secret", "BindSession.secret", "AcquireLease.secret", "ExtendLease.secret", "ReleaseLease.secret",
 	"ChangeKeys.secret",
 	// Package observe joins these into Command.Hierarchy.
 	"SetRules.hierarchy", "SetRules.remove",
@@ -105,7 +105,7 @@ var omitted = []string{
 	"Refusal.addresses", "Refusal.federated",
 	// What the model does not compute.
 	"BindSession.without_events", "ChangeKeys.polls",
-	"Revoke.reason", "Event.revoker", "Lock.state", "Lock.now_ns", "SessionInfo.opened_ns", "SessionInfo.left", "Deadlock.time_ns",
+	"Revoke.reason", "Event.revoker", "Lock.state", "Lock.now_ns", "SessionInfo.opened_ns", "Deadlock.time_ns",
 	// What only serves to show leases to people.
 	"Grant.lease", "Event.lease", "SessionInfo.remaining_ns", "ListSessions.only", "ListSessions.without_leases",
 	// What only helps people to find a lock and its holder.
@@ -126,8 +126,7 @@ var renamed = map[string]string{
 	"Event": "Change", "EventKind": "ChangeKind", "SessionStateKind": "SessionState", "DeadlockScheme": "Scheme",
 	"Cancelled.Outcome": "CancelOutcome", "OUTCOME_GRANTED": "was_granted", "OUTCOME_ENDED": "was_ended", "OUTCOME_LOST": "was_lost",
 
-	"take_over_session": "take_over", "leave_session": "leave", "shorten_ttl": "shorten",
-	"refusal": "refused", "session_opened": "opened", "session_bound": "bound", "session_taken_over": "taken_over",
+	"refusal": "refused", "session_opened": "opened", "session_bound": "bound",
 
 	"acknowledged_through": "acked", "seen_through": "seen", "if_version": "version", "deadlocks": "scheme",
 	"prefix": "path", "ListLocks.after": "after_path", "ListSessions.after": "after_number", "after_waiter": "after_number",

@@ -17,15 +17,10 @@ const (
 	EngineCancelledBeforeItCame
 	EngineCameAfterItsCancellation
 	EngineCancelledTooLate
-	EngineRefusedAnOldProcess
 	EngineRefusedWhatWasAcknowledged
 	EngineAnsweredAgain
 	EngineRecoveredFromJeopardy
-	EngineTakenOverAgain
-	EngineTookOverWhatWasLeft
 	EngineOpenedAgain
-	EngineRefusedUnderTakeoverWait
-	EngineTakeoverWaitBegunAnew
 	EngineReachedALimit
 	EngineTimeStoodStill
 	EngineClaimedALease
@@ -66,7 +61,6 @@ const (
 	DetectorStartedAnElection
 	LeadershipNeverBegan
 	LeadershipExpiryRefused
-	LeadershipLengthenedATTL
 	LeadershipTickRefused
 	LeadershipSilentDuringARound
 	ConfirmAsked
@@ -86,7 +80,6 @@ const (
 	ServeProvedToBeFresh
 	ServeHandedOffAKey
 	ServeTooStale
-	ServeHeardAnOldProcess
 	ServeNotBound
 	ServeBecomingLeader
 	ServeRelayEnded
@@ -126,11 +119,9 @@ const (
 	ClientTookBackWhatNobodyHeard
 	ClientCancelledTooLate
 	ClientGaveBackTheOthers
-	ClientReleaseUnderTakeoverWait
 	ClientReleaseGoesOn
 	ClientSkippedToTheState
 	ClientFoundItsGrantByAsking
-	ClientWasTakenOver
 	ClientOutcomeUnknown
 	ClientLostAConnectionWithRequests
 	ClientFoundABetterNode
@@ -143,14 +134,12 @@ const (
 	ClientNodeKnowsNoLeader
 	ClientResumedAWatch
 	ClientHistoryWasGone
-	ClientConvertUnderTakeoverWait
 	ClientFollowedAConversion
 	ClientYielded
 	ClientYieldedTooSlowly
 	ClientAcquiredWhatItLetsGo
 	ClientAnswerBehindACancellation
 	ClientGrantBehindATimeout
-	ClientHeardOfALongerTTL
 	ClientFoundARevocation
 	ClientRevokedWhileItConverts
 	FenceRefusedThePast
@@ -207,15 +196,10 @@ var markNames = [lastMark]string{
 	EngineCancelledBeforeItCame:      "engine: a cancellation arrived before its request",
 	EngineCameAfterItsCancellation:   "engine: a request arrived after its cancellation and was not executed",
 	EngineCancelledTooLate:           "engine: a cancellation arrived after its request had been granted",
-	EngineRefusedAnOldProcess:        "engine: a request was refused because another process had taken over its session",
 	EngineRefusedWhatWasAcknowledged: "engine: a request arrived after its client had acknowledged the answer",
 	EngineAnsweredAgain:              "engine: a retried request got the answer that was kept for it",
 	EngineRecoveredFromJeopardy:      "engine: a session recovered from jeopardy",
-	EngineTakenOverAgain:             "engine: a process retried a take-over",
-	EngineTookOverWhatWasLeft:        "engine: a process took over a session that the previous process had left",
 	EngineOpenedAgain:                "engine: a client retried the opening of a session",
-	EngineRefusedUnderTakeoverWait:   "engine: a request was refused during the take-over wait of its session",
-	EngineTakeoverWaitBegunAnew:      "engine: a new leadership restarted a take-over wait",
 	EngineReachedALimit:              "engine: a request was refused because it would exceed a limit",
 	EngineTimeStoodStill:             "engine: the time stamp of an entry was earlier than log time",
 	EngineClaimedALease:              "engine: a caller came back for a lease that was granted after a wait",
@@ -256,7 +240,6 @@ var markNames = [lastMark]string{
 	DetectorStartedAnElection:      "detector: a follower started an election early because the leader no longer answered",
 	LeadershipNeverBegan:           "leadership: the BecomeLeader proposal of an elected node failed",
 	LeadershipExpiryRefused:        "leadership: the proposal of an expiry failed",
-	LeadershipLengthenedATTL:       "leadership: a leader that was behind with heartbeats lengthened a TTL",
 	LeadershipTickRefused:          "leadership: the proposal of a tick failed",
 	LeadershipSilentDuringARound:   "leadership: a session was declared silent while its heartbeat waited for a quorum check",
 	ConfirmAsked:                   "quorum: a leader asked the voters for their terms",
@@ -276,7 +259,6 @@ var markNames = [lastMark]string{
 	ServeProvedToBeFresh:           "serve: a node proved that its state was fresh enough for a stale read",
 	ServeHandedOffAKey:             "serve: the release of a key took a poller along",
 	ServeTooStale:                  "serve: a stale read was refused because the state of the node was too old",
-	ServeHeardAnOldProcess:         "serve: a process sent a heartbeat after another process had taken over its session",
 	ServeNotBound:                  "serve: a request named a session that was not bound to its connection",
 	ServeBecomingLeader:            "serve: a request reached a node that was becoming leader",
 	ServeRelayEnded:                "serve: a relay to the leader ended",
@@ -315,11 +297,9 @@ var markNames = [lastMark]string{
 	ClientTookBackWhatNobodyHeard:     "client: a request was withdrawn before any node had received it",
 	ClientCancelledTooLate:            "client: an acquire was granted before its cancellation arrived",
 	ClientGaveBackTheOthers:           "client: one grant of a request ended early, and the client released the others",
-	ClientReleaseUnderTakeoverWait:    "client: a take-over wait delayed a release",
 	ClientReleaseGoesOn:               "client: a release continued after its caller had timed out",
 	ClientSkippedToTheState:           "client: an event or an answer arrived while the client fetched the state of its session",
 	ClientFoundItsGrantByAsking:       "client: a client found its grant in the fetched state",
-	ClientWasTakenOver:                "client: a process learned that another process had taken over its session",
 	ClientOutcomeUnknown:              "client: a node reported that the outcome of a request is unknown",
 	ClientLostAConnectionWithRequests: "client: a connection broke before all requests were answered",
 	ClientFoundABetterNode:            "client: a client switched to a better node",
@@ -332,11 +312,9 @@ var markNames = [lastMark]string{
 	ClientNodeKnowsNoLeader:           "client: a node answered that it knows of no leader",
 	ClientResumedAWatch:               "client: a watch resumed after a position",
 	ClientHistoryWasGone:              "client: a watch restarted with a listing because the history was gone",
-	ClientConvertUnderTakeoverWait:    "client: a take-over wait delayed a conversion",
 	ClientFollowedAConversion:         "client: a client learned of a conversion from the state",
 	ClientYielded:                     "client: an application was given time to release a revoked lock",
 	ClientYieldedTooSlowly:            "client: an application took longer to release a revoked lock than it had asked for",
-	ClientHeardOfALongerTTL:           "client: the service lengthened the TTL of a session",
 	ClientFoundARevocation:            "client: a client learned of a revocation from the state",
 	ClientAnswerBehindACancellation:   "client: the answer to a request arrived after the client had withdrawn it",
 	ClientGrantBehindATimeout:         "client: a grant arrived after its caller had stopped waiting for the cancellation",

@@ -108,7 +108,6 @@ func eventLine(e client.Event) string {
 	word(e.Mode != 0, "%v", e.Mode)
 	word(e.Node != "", "on %s in term %d", e.Node, e.Term)
 	word(e.Session != 0, "%s=%d", kindOf(e.Lease), e.Session)
-	word(e.Incarnation > 1, "incarnation=%d", e.Incarnation)
 	word(e.Principal != "", "principal=%s", e.Principal)
 	word(e.Waiter != 0, "waiter=%d", e.Waiter)
 	word(e.Token != 0, "token=%v", e.Token)

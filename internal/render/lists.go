@@ -184,13 +184,10 @@ func WriteSessions(w io.Writer, f Format, l Sessions) error {
 	return p.print(w)
 }
 
-// stateOf returns the state of a session for a table. Nobody uses a session that was left for the next step of a pipeline.
+// stateOf returns the state of a session for a table.
 func stateOf(s *client.SessionInfo) string {
-	switch {
-	case s.Ended:
+	if s.Ended {
 		return "ENDED"
-	case s.Left:
-		return "LEFT"
 	}
 	return s.State.String()
 }

@@ -91,14 +91,14 @@ var (
 		Total: 3,
 		Sessions: []client.SessionInfo{
 			{
-				Session: 7, Incarnation: 1, State: client.StateAlive, Principal: "operator",
+				Session: 7, State: client.StateAlive, Principal: "operator",
 				Label: "build@host:1234", TTL: 10 * time.Second, Grace: 4 * time.Second, Grants: 1,
 			},
 			{
-				Session: 8, Incarnation: 2, State: client.StateJeopardy, Principal: "operator",
+				Session: 8, State: client.StateJeopardy, Principal: "operator",
 				TTL: time.Hour, Grace: 24 * time.Minute, Silence: 15 * time.Minute, Waiters: 1,
 			},
-			{Session: 9, Incarnation: 1, State: client.StateExpired, Ended: true, Principal: "operator", TTL: 36 * time.Hour, Grace: time.Hour},
+			{Session: 9, State: client.StateExpired, Ended: true, Principal: "operator", TTL: 36 * time.Hour, Grace: time.Hour},
 		},
 		Read: client.ReadInfo{Node: "n2", Position: position(118, 0), Age: 300 * time.Millisecond},
 	}

@@ -177,9 +177,6 @@ func (t *Top) AddSessions(sessions []client.SessionInfo) {
 		if slices.ContainsFunc(t.Sessions, func(known TopSession) bool { return known.Session == s.Session }) {
 			continue
 		}
-		if s.Left {
-			s.Silence = 0 // such a session sends no heartbeats
-		}
 		if !s.Lease && (s.Grants+s.Waiters > 0 || s.Requests >= minShownRate) {
 			t.Sessions = append(t.Sessions, TopSession{
 				Session: s.Session, Cluster: s.Cluster, State: s.State, Label: quote.Text(s.Label), Principal: s.Principal,

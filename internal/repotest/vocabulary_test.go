@@ -26,7 +26,6 @@ var replaced = []struct{ word, use string }{
 	{"dice", "RNG"},
 	{"doomed", "expiring"},
 	{"electorate", "voters"},
-	{"embargo", "takeover wait"},
 	{"errand", "background request"},
 	{"imprint", "fingerprint"},
 	{"ledger", "active faults"},

@@ -11,7 +11,7 @@ import (
 // defaultKeepLeases covers the usual extensions of leases, and adds little to the outage that precedes a restore.
 const defaultKeepLeases = time.Minute
 
-// KeepLeasesFlag defines --keep-leases for a command that begins a new epoch. Its value is for engine.Promises.Hold.
+// KeepLeasesFlag defines --keep-leases for a command that begins a new epoch.
 func KeepLeasesFlag(flags *pflag.FlagSet) *time.Duration {
 	v := &hold{duration(defaultKeepLeases)}
 	flags.Var(v, "keep-leases", "keep the locks of old leases for at least this long; give the longest TTL that your programs use")

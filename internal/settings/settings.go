@@ -49,9 +49,8 @@ type Settings struct {
 		Every     time.Duration
 		Keep      uint64
 	}
-	Proxy    struct{ From []netip.Prefix }
-	Sessions struct{ Lengthening uint64 }
-	Form     struct {
+	Proxy struct{ From []netip.Prefix }
+	Form  struct {
 		After        time.Duration
 		IgnoreBefore time.Time
 		FirstToken   uint64
@@ -119,7 +118,6 @@ func Default() Settings {
 	s.Audit.Size, s.Audit.Keep = 256<<20, 90*24*time.Hour
 	s.Disk.MinFree, s.Disk.SegmentSize = Bytes(files.MinFree), Bytes(files.SegmentSize)
 	s.Backup.Every, s.Backup.Keep = 6*time.Hour, 28
-	s.Sessions.Lengthening = uint64(node.Lengthening)
 	s.Form.After = node.FormAfter
 	s.Stop.Timeout = node.StopTimeout
 	return s

@@ -15,7 +15,6 @@ import (
 
 	"lockstep/nodes/disk"
 	"lockstep/nodes/group/epoch"
-	"lockstep/nodes/group/expiry"
 )
 
 // Bounds of options.
@@ -87,8 +86,6 @@ func (l *Loaded) Validate() error {
 	c.check("audit.keep", l.Audit.Keep >= time.Hour, "%v is shorter than 1h; to have no audit log, set audit.size to 0B", l.Audit.Keep)
 	c.check("backup.every", l.Backup.Every >= MinBackupEvery, "%v is below %v", l.Backup.Every, MinBackupEvery)
 	c.check("backup.keep", l.Backup.Keep >= 1, "%d is below 1", l.Backup.Keep)
-	c.check("sessions.lengthening", l.Sessions.Lengthening >= 1 && l.Sessions.Lengthening <= expiry.MaxLengthening,
-		"%d is outside the range 1 to %d", l.Sessions.Lengthening, expiry.MaxLengthening)
 	c.check("form.after", l.Form.After >= 0 && l.Form.After <= MaxFormAfter, "%v is outside the range 0 to %v", l.Form.After, MaxFormAfter)
 	c.check("form.ignore-before", time.Until(l.Form.IgnoreBefore) < time.Hour,
 		"it is in the future, so the loss of the new cluster would go unnoticed, too: use the current time")

@@ -46,12 +46,11 @@ type Sending struct {
 // Acknowledgement says that the service counts a session's TTL from no earlier than the first
 // transmission of a message.
 type Acknowledgement struct {
-	Session     uint64
-	Incarnation uint32
-	What        Acknowledged
+	Session uint64
+	What    Acknowledged
 	// Sent is the result of Observer.Now just before the first transmission.
 	Sent time.Duration
-	// TTL and Grace are the values that the client uses from now on.
+	// TTL and Grace are the session's TTL and grace period.
 	TTL, Grace time.Duration
 	// Behind is set if the session's grants changed before the acknowledgement and the client has
 	// not received that change yet. The client extends the validity of the grants only when it has.
@@ -66,14 +65,11 @@ const (
 	AcknowledgedHeartbeat Acknowledged = 1
 	// AcknowledgedOpening: the request that opened the session.
 	AcknowledgedOpening Acknowledged = 2
-	// AcknowledgedTakeOver: the request that took the session over.
-	AcknowledgedTakeOver Acknowledged = 3
 )
 
 // SessionChange is a session's new state.
 type SessionChange struct {
-	Session     uint64
-	Incarnation uint32
+	Session uint64
 	// State is a client.State.
 	State      uint8
 	TTL, Grace time.Duration

@@ -18,13 +18,6 @@ type Epoch struct {
 	Term  uint64 `json:"term"`
 	// FirstToken is the first token that the cluster will issue.
 	FirstToken uint64 `json:"first_token,string"`
-	// Lengthening is the factor by which leaders of the old epoch could lengthen TTLs.
-	Lengthening int `json:"lengthening,omitempty"`
 	// Hold is how long the operator has asked to keep each lease at least.
 	Hold time.Duration `json:"hold,omitempty"`
-}
-
-// LongestTTL returns the longest TTL that the old epoch could give to a session whose client asked for this one. No TTL exceeds a day.
-func (e Epoch) LongestTTL(asked time.Duration) time.Duration {
-	return asked * min(time.Duration(max(e.Lengthening, 1)), 24*time.Hour/asked)
 }

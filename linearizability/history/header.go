@@ -3,7 +3,7 @@ package history
 import "time"
 
 // Version is the format version that this program writes and reads.
-const Version = 1
+const Version = 2
 
 // Targets of a run.
 const (

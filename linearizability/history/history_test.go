@@ -237,7 +237,7 @@ func TestWordsAndNumbersAreInverses(t *testing.T) {
 }
 
 func TestDamageIsFoundAndNamed(t *testing.T) {
-	header := `{"seq":1,"at":0,"kind":"header","version":1,"seed":"4","target":"sim","rate_percent":1,"tick_ns":0}` + "\n"
+	header := `{"seq":1,"at":0,"kind":"header","version":2,"seed":"4","target":"sim","rate_percent":1,"tick_ns":0}` + "\n"
 	cases := map[string]struct {
 		text string
 		line int
@@ -258,7 +258,8 @@ func TestDamageIsFoundAndNamed(t *testing.T) {
 		"a line twice":          {header + header, 2, ErrOrder},
 		"two headers":           {header + strings.Replace(header, `"seq":1`, `"seq":2`, 1), 2, ErrOrder},
 		"no header":             {`{"seq":1,"at":0,"kind":"phase"}`, 1, ErrOrder},
-		"a later version":       {strings.Replace(header, `"version":1`, `"version":2`, 1), 1, ErrVersion},
+		"a later version":       {strings.Replace(header, `"version":2`, `"version":3`, 1), 1, ErrVersion},
+		"an earlier version":    {strings.Replace(header, `"version":2`, `"version":1`, 1), 1, ErrVersion},
 		"time running backwards": {
 			strings.Replace(header, `"at":0`, `"at":9`, 1) + `{"seq":2,"at":1,"kind":"phase"}`, 2, ErrOrder,
 		},

@@ -17,8 +17,6 @@ type Command struct {
 	Label         string                 `json:"label,omitzero"`
 	Outers        List[Outer]            `json:"outers,omitzero"`
 	Session       uint64                 `json:"session,omitzero"`
-	Nonce         uint64                 `json:"nonce,omitzero,string"`
-	Incarnation   uint32                 `json:"incarnation,omitzero"`
 	Sequence      uint64                 `json:"sequence,omitzero"`
 	AckedThrough  uint64                 `json:"acked,omitzero"`
 	SeenThrough   Position               `json:"seen,omitzero"`
@@ -46,6 +44,7 @@ type Command struct {
 	Number        uint64                 `json:"number,omitzero"`
 	ACL           ACL                    `json:"acl,omitzero"`
 	AllowLockout  bool                   `json:"allow_lockout,omitzero"`
+	Nonce         uint64                 `json:"nonce,omitzero,string"`
 	Keys          List[KeyChange]        `json:"keys,omitzero"`
 	IsRetry       bool                   `json:"is_retry,omitzero"`
 	Federation    string                 `json:"federation,omitzero"`
@@ -76,7 +75,7 @@ type Command struct {
 	Observed time.Duration `json:"observed_ns,omitzero"`
 	// SecretHash is in hex. For a session, only the log has it.
 	SecretHash string `json:"secret_hash,omitzero"`
-	// Principal opens or takes over a session. Only the log has it.
+	// Principal opens a session. Only the log has it.
 	Principal string `json:"principal,omitzero"`
 }
 
@@ -89,42 +88,38 @@ const (
 	CommandSilent              CommandKind = 3
 	CommandAlive               CommandKind = 4
 	CommandExpireSession       CommandKind = 5
-	CommandLengthen            CommandKind = 6
-	CommandRaiseClusterVersion CommandKind = 7
-	CommandRequireRoutes       CommandKind = 8
-	CommandOpenSession         CommandKind = 9
-	CommandTakeOver            CommandKind = 10
-	CommandLeave               CommandKind = 11
-	CommandEndSession          CommandKind = 12
-	CommandAcquire             CommandKind = 13
-	CommandRelease             CommandKind = 14
-	CommandCancel              CommandKind = 15
-	CommandConvert             CommandKind = 16
-	CommandExtend              CommandKind = 17
-	CommandSetRules            CommandKind = 18
-	CommandSetValue            CommandKind = 19
-	CommandRevoke              CommandKind = 20
-	CommandRevocationSeen      CommandKind = 21
-	CommandShorten             CommandKind = 22
-	CommandSetACL              CommandKind = 23
-	CommandAcquireLease        CommandKind = 24
-	CommandExtendLease         CommandKind = 25
-	CommandReleaseLease        CommandKind = 26
-	CommandChangeKeys          CommandKind = 27
-	CommandInitRoutes          CommandKind = 28
-	CommandSetClusters         CommandKind = 29
-	CommandSetRoutes           CommandKind = 30
-	CommandSpread              CommandKind = 31
-	CommandDrain               CommandKind = 32
-	CommandCopyValues          CommandKind = 33
-	CommandGiveRange           CommandKind = 34
-	CommandBindSession         CommandKind = 35
-	CommandGetSession          CommandKind = 36
-	CommandValidate            CommandKind = 37
-	CommandListLocks           CommandKind = 38
-	CommandListSessions        CommandKind = 39
-	CommandListWaiters         CommandKind = 40
-	CommandGetStatus           CommandKind = 41
+	CommandRaiseClusterVersion CommandKind = 6
+	CommandRequireRoutes       CommandKind = 7
+	CommandOpenSession         CommandKind = 8
+	CommandEndSession          CommandKind = 9
+	CommandAcquire             CommandKind = 10
+	CommandRelease             CommandKind = 11
+	CommandCancel              CommandKind = 12
+	CommandConvert             CommandKind = 13
+	CommandExtend              CommandKind = 14
+	CommandSetRules            CommandKind = 15
+	CommandSetValue            CommandKind = 16
+	CommandRevoke              CommandKind = 17
+	CommandRevocationSeen      CommandKind = 18
+	CommandSetACL              CommandKind = 19
+	CommandAcquireLease        CommandKind = 20
+	CommandExtendLease         CommandKind = 21
+	CommandReleaseLease        CommandKind = 22
+	CommandChangeKeys          CommandKind = 23
+	CommandInitRoutes          CommandKind = 24
+	CommandSetClusters         CommandKind = 25
+	CommandSetRoutes           CommandKind = 26
+	CommandSpread              CommandKind = 27
+	CommandDrain               CommandKind = 28
+	CommandCopyValues          CommandKind = 29
+	CommandGiveRange           CommandKind = 30
+	CommandBindSession         CommandKind = 31
+	CommandGetSession          CommandKind = 32
+	CommandValidate            CommandKind = 33
+	CommandListLocks           CommandKind = 34
+	CommandListSessions        CommandKind = 35
+	CommandListWaiters         CommandKind = 36
+	CommandGetStatus           CommandKind = 37
 )
 
 var commandKindNames = names{
@@ -133,12 +128,9 @@ var commandKindNames = names{
 	CommandSilent:              "silent",
 	CommandAlive:               "alive",
 	CommandExpireSession:       "expire-session",
-	CommandLengthen:            "lengthen",
 	CommandRaiseClusterVersion: "raise-cluster-version",
 	CommandRequireRoutes:       "require-routes",
 	CommandOpenSession:         "open-session",
-	CommandTakeOver:            "take-over",
-	CommandLeave:               "leave",
 	CommandEndSession:          "end-session",
 	CommandAcquire:             "acquire",
 	CommandRelease:             "release",
@@ -149,7 +141,6 @@ var commandKindNames = names{
 	CommandSetValue:            "set-value",
 	CommandRevoke:              "revoke",
 	CommandRevocationSeen:      "revocation-seen",
-	CommandShorten:             "shorten",
 	CommandSetACL:              "set-acl",
 	CommandAcquireLease:        "acquire-lease",
 	CommandExtendLease:         "extend-lease",
@@ -195,12 +186,8 @@ type Result struct {
 	Position      Position       `json:"position,omitzero"`
 	Age           uint64         `json:"age,omitzero"`
 	Session       uint64         `json:"session,omitzero"`
-	Incarnation   uint32         `json:"incarnation,omitzero"`
 	TTL           time.Duration  `json:"ttl_ns,omitzero"`
 	Grace         time.Duration  `json:"grace_ns,omitzero"`
-	TTLVersion    uint64         `json:"ttl_version,omitzero"`
-	LastSequence  uint64         `json:"last_sequence,omitzero"`
-	TakeoverWait  time.Duration  `json:"takeover_wait_ns,omitzero"`
 	And           List[Grant]    `json:"and,omitzero"`
 	HoldRemaining time.Duration  `json:"hold_remaining_ns,omitzero"`
 	Waiter        uint64         `json:"waiter,omitzero"`
@@ -227,18 +214,17 @@ const (
 	ResultRefused      ResultKind = 4
 	ResultOpened       ResultKind = 5
 	ResultBound        ResultKind = 6
-	ResultTakenOver    ResultKind = 7
-	ResultDone         ResultKind = 8
-	ResultGranted      ResultKind = 9
-	ResultQueued       ResultKind = 10
-	ResultReleased     ResultKind = 11
-	ResultCancelled    ResultKind = 12
-	ResultValueSet     ResultKind = 13
-	ResultRevoked      ResultKind = 14
-	ResultLeased       ResultKind = 15
-	ResultKeys         ResultKind = 16
-	ResultDrained      ResultKind = 17
-	ResultProblem      ResultKind = 18
+	ResultDone         ResultKind = 7
+	ResultGranted      ResultKind = 8
+	ResultQueued       ResultKind = 9
+	ResultReleased     ResultKind = 10
+	ResultCancelled    ResultKind = 11
+	ResultValueSet     ResultKind = 12
+	ResultRevoked      ResultKind = 13
+	ResultLeased       ResultKind = 14
+	ResultKeys         ResultKind = 15
+	ResultDrained      ResultKind = 16
+	ResultProblem      ResultKind = 17
 )
 
 var resultKindNames = names{
@@ -248,7 +234,6 @@ var resultKindNames = names{
 	ResultRefused:      "refused",
 	ResultOpened:       "opened",
 	ResultBound:        "bound",
-	ResultTakenOver:    "taken-over",
 	ResultDone:         "done",
 	ResultGranted:      "granted",
 	ResultQueued:       "queued",
@@ -383,7 +368,6 @@ type Value struct {
 // SessionInfo is lockstep.v1.SessionInfo, whose comments describe the fields.
 type SessionInfo struct {
 	Session       uint64        `json:"session,omitzero"`
-	Incarnation   uint32        `json:"incarnation,omitzero"`
 	State         SessionState  `json:"state,omitzero"`
 	Principal     string        `json:"principal,omitzero"`
 	Label         string        `json:"label,omitzero"`
@@ -480,29 +464,27 @@ type CopiedValue struct {
 
 // Change is lockstep.v1.Event, whose comments describe the fields.
 type Change struct {
-	Position    Position      `json:"position,omitzero"`
-	Kind        ChangeKind    `json:"kind,omitzero"`
-	Time        time.Duration `json:"time_ns,omitzero"`
-	Path        string        `json:"path,omitzero"`
-	Session     uint64        `json:"session,omitzero"`
-	Incarnation uint32        `json:"incarnation,omitzero"`
-	Owner       uint64        `json:"owner,omitzero"`
-	Mode        Mode          `json:"mode,omitzero"`
-	Token       uint64        `json:"token,omitzero,string"`
-	Floor       uint64        `json:"floor,omitzero,string"`
-	Count       uint32        `json:"count,omitzero"`
-	Waiter      uint64        `json:"waiter,omitzero"`
-	Until       time.Duration `json:"until_ns,omitzero"`
-	Reason      EndReason     `json:"reason,omitzero"`
-	Name        string        `json:"name,omitzero"`
-	Term        uint64        `json:"term,omitzero"`
-	Sequence    uint64        `json:"sequence,omitzero"`
-	Previous    uint64        `json:"previous,omitzero,string"`
-	Permits     uint32        `json:"permits,omitzero"`
-	Value       Value         `json:"value,omitzero"`
-	Revocation  uint64        `json:"revocation,omitzero"`
-	TTL         time.Duration `json:"ttl_ns,omitzero"`
-	Age         uint64        `json:"age,omitzero"`
+	Position   Position      `json:"position,omitzero"`
+	Kind       ChangeKind    `json:"kind,omitzero"`
+	Time       time.Duration `json:"time_ns,omitzero"`
+	Path       string        `json:"path,omitzero"`
+	Session    uint64        `json:"session,omitzero"`
+	Owner      uint64        `json:"owner,omitzero"`
+	Mode       Mode          `json:"mode,omitzero"`
+	Token      uint64        `json:"token,omitzero,string"`
+	Floor      uint64        `json:"floor,omitzero,string"`
+	Count      uint32        `json:"count,omitzero"`
+	Waiter     uint64        `json:"waiter,omitzero"`
+	Until      time.Duration `json:"until_ns,omitzero"`
+	Reason     EndReason     `json:"reason,omitzero"`
+	Name       string        `json:"name,omitzero"`
+	Term       uint64        `json:"term,omitzero"`
+	Sequence   uint64        `json:"sequence,omitzero"`
+	Previous   uint64        `json:"previous,omitzero,string"`
+	Permits    uint32        `json:"permits,omitzero"`
+	Value      Value         `json:"value,omitzero"`
+	Revocation uint64        `json:"revocation,omitzero"`
+	Age        uint64        `json:"age,omitzero"`
 }
 
 // Deadlock is lockstep.v1.Deadlock, whose comments describe the fields.
@@ -601,7 +583,6 @@ type Reason uint8
 const (
 	ReasonSessionUnknown       Reason = 1
 	ReasonSessionExpired       Reason = 2
-	ReasonSessionSuperseded    Reason = 3
 	ReasonNotYours             Reason = 4
 	ReasonSequenceAcknowledged Reason = 5
 	ReasonSequenceWindow       Reason = 6
@@ -613,14 +594,12 @@ const (
 	ReasonAlreadyWaiting       Reason = 12
 	ReasonResourceExhausted    Reason = 13
 	ReasonInvalid              Reason = 14
-	ReasonTakeoverWait         Reason = 15
 	ReasonStaleTerm            Reason = 16
 	ReasonUpgradeConflict      Reason = 17
 	ReasonVersion              Reason = 18
 	ReasonNotExclusive         Reason = 19
 	ReasonRevoked              Reason = 20
 	ReasonNoGrant              Reason = 21
-	ReasonTTLChanged           Reason = 22
 	ReasonDeadlock             Reason = 24
 	ReasonDied                 Reason = 25
 	ReasonOrder                Reason = 26
@@ -644,7 +623,6 @@ const (
 var reasonNames = names{
 	ReasonSessionUnknown:       "session-unknown",
 	ReasonSessionExpired:       "session-expired",
-	ReasonSessionSuperseded:    "session-superseded",
 	ReasonNotYours:             "not-yours",
 	ReasonSequenceAcknowledged: "sequence-acknowledged",
 	ReasonSequenceWindow:       "sequence-window",
@@ -656,14 +634,12 @@ var reasonNames = names{
 	ReasonAlreadyWaiting:       "already-waiting",
 	ReasonResourceExhausted:    "resource-exhausted",
 	ReasonInvalid:              "invalid",
-	ReasonTakeoverWait:         "takeover-wait",
 	ReasonStaleTerm:            "stale-term",
 	ReasonUpgradeConflict:      "upgrade-conflict",
 	ReasonVersion:              "version",
 	ReasonNotExclusive:         "not-exclusive",
 	ReasonRevoked:              "revoked",
 	ReasonNoGrant:              "no-grant",
-	ReasonTTLChanged:           "ttl-changed",
 	ReasonDeadlock:             "deadlock",
 	ReasonDied:                 "died",
 	ReasonOrder:                "order",
@@ -815,63 +791,57 @@ func (v *EndReason) UnmarshalText(text []byte) error {
 type ChangeKind uint8
 
 const (
-	ChangeLeadershipBegan  ChangeKind = 1
-	ChangeSessionOpened    ChangeKind = 2
-	ChangeSessionTakenOver ChangeKind = 3
-	ChangeSessionLeft      ChangeKind = 4
-	ChangeSessionJeopardy  ChangeKind = 5
-	ChangeSessionAlive     ChangeKind = 6
-	ChangeSessionExpired   ChangeKind = 7
-	ChangeSessionEnded     ChangeKind = 8
-	ChangeSessionGone      ChangeKind = 9
-	ChangeQueued           ChangeKind = 10
-	ChangeGranted          ChangeKind = 11
-	ChangeReentered        ChangeKind = 12
-	ChangeLeftOnce         ChangeKind = 13
-	ChangeGrantEnded       ChangeKind = 14
-	ChangeWaitEnded        ChangeKind = 15
-	ChangeClosed           ChangeKind = 16
-	ChangeReopened         ChangeKind = 17
-	ChangeConverted        ChangeKind = 18
-	ChangeValueSet         ChangeKind = 19
-	ChangeValueCleared     ChangeKind = 20
-	ChangeRevoking         ChangeKind = 21
-	ChangeLeftBehind       ChangeKind = 22
-	ChangeTTLChanged       ChangeKind = 23
-	ChangeRulesSet         ChangeKind = 25
-	ChangeACLSet           ChangeKind = 26
-	ChangeExtended         ChangeKind = 27
-	ChangeRoutesSet        ChangeKind = 28
+	ChangeLeadershipBegan ChangeKind = 1
+	ChangeSessionOpened   ChangeKind = 2
+	ChangeSessionJeopardy ChangeKind = 5
+	ChangeSessionAlive    ChangeKind = 6
+	ChangeSessionExpired  ChangeKind = 7
+	ChangeSessionEnded    ChangeKind = 8
+	ChangeSessionGone     ChangeKind = 9
+	ChangeQueued          ChangeKind = 10
+	ChangeGranted         ChangeKind = 11
+	ChangeReentered       ChangeKind = 12
+	ChangeLeftOnce        ChangeKind = 13
+	ChangeGrantEnded      ChangeKind = 14
+	ChangeWaitEnded       ChangeKind = 15
+	ChangeClosed          ChangeKind = 16
+	ChangeReopened        ChangeKind = 17
+	ChangeConverted       ChangeKind = 18
+	ChangeValueSet        ChangeKind = 19
+	ChangeValueCleared    ChangeKind = 20
+	ChangeRevoking        ChangeKind = 21
+	ChangeLeftBehind      ChangeKind = 22
+	ChangeRulesSet        ChangeKind = 25
+	ChangeACLSet          ChangeKind = 26
+	ChangeExtended        ChangeKind = 27
+	ChangeRoutesSet       ChangeKind = 28
 )
 
 var changeKindNames = names{
-	ChangeLeadershipBegan:  "leadership-began",
-	ChangeSessionOpened:    "session-opened",
-	ChangeSessionTakenOver: "session-taken-over",
-	ChangeSessionLeft:      "session-left",
-	ChangeSessionJeopardy:  "session-jeopardy",
-	ChangeSessionAlive:     "session-alive",
-	ChangeSessionExpired:   "session-expired",
-	ChangeSessionEnded:     "session-ended",
-	ChangeSessionGone:      "session-gone",
-	ChangeQueued:           "queued",
-	ChangeGranted:          "granted",
-	ChangeReentered:        "reentered",
-	ChangeLeftOnce:         "left-once",
-	ChangeGrantEnded:       "grant-ended",
-	ChangeWaitEnded:        "wait-ended",
-	ChangeClosed:           "closed",
-	ChangeReopened:         "reopened",
-	ChangeConverted:        "converted",
-	ChangeValueSet:         "value-set",
-	ChangeValueCleared:     "value-cleared",
-	ChangeRevoking:         "revoking",
-	ChangeLeftBehind:       "left-behind",
-	ChangeTTLChanged:       "ttl-changed",
-	ChangeRulesSet:         "rules-set",
-	ChangeACLSet:           "acl-set",
-	ChangeExtended:         "extended",
-	ChangeRoutesSet:        "routes-set",
+	ChangeLeadershipBegan: "leadership-began",
+	ChangeSessionOpened:   "session-opened",
+	ChangeSessionJeopardy: "session-jeopardy",
+	ChangeSessionAlive:    "session-alive",
+	ChangeSessionExpired:  "session-expired",
+	ChangeSessionEnded:    "session-ended",
+	ChangeSessionGone:     "session-gone",
+	ChangeQueued:          "queued",
+	ChangeGranted:         "granted",
+	ChangeReentered:       "reentered",
+	ChangeLeftOnce:        "left-once",
+	ChangeGrantEnded:      "grant-ended",
+	ChangeWaitEnded:       "wait-ended",
+	ChangeClosed:          "closed",
+	ChangeReopened:        "reopened",
+	ChangeConverted:       "converted",
+	ChangeValueSet:        "value-set",
+	ChangeValueCleared:    "value-cleared",
+	ChangeRevoking:        "revoking",
+	ChangeLeftBehind:      "left-behind",
+	ChangeRulesSet:        "rules-set",
+	ChangeACLSet:          "acl-set",
+	ChangeExtended:        "extended",
+	ChangeRoutesSet:       "routes-set",
 }
 
 // String returns the value's word.

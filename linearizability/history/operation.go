@@ -17,9 +17,7 @@ type Call struct {
 	Session uint64 `json:"session,omitzero"`
 	// Cluster is that of the session, in a federation.
 	Cluster string `json:"cluster,omitzero"`
-	// Incarnation is the incarnation of the caller's session. A process may have several, after it has taken over its own session.
-	Incarnation uint32 `json:"incarnation,omitzero"`
-	Owner       uint64 `json:"owner,omitzero"`
+	Owner   uint64 `json:"owner,omitzero"`
 	// Path is the path of the lock, or the prefix of a listing.
 	Path string `json:"path,omitzero"`
 	Mode Mode   `json:"mode,omitzero"`
@@ -81,10 +79,9 @@ type Return struct {
 
 	// The results. The operation determines which fields are set.
 
-	Session     uint64 `json:"session,omitzero"`
-	Incarnation uint32 `json:"incarnation,omitzero"`
-	Token       uint64 `json:"token,omitzero,string"`
-	Floor       uint64 `json:"floor,omitzero,string"`
+	Session uint64 `json:"session,omitzero"`
+	Token   uint64 `json:"token,omitzero,string"`
+	Floor   uint64 `json:"floor,omitzero,string"`
 	// And has the same results for the further locks, in the order of Call.And.
 	And List[Told] `json:"and,omitzero"`
 	// Waited and ValidFor are the times with which the HTTP API has granted or extended a lease.
@@ -104,99 +101,96 @@ type Return struct {
 type Operation uint8
 
 const (
-	// OpOpenSession: TTL, Grace; returns Session, Incarnation.
+	// OpOpenSession: TTL, Grace; returns Session.
 	OpOpenSession Operation = 1
-	// OpTakeOver: Session; returns Session, Incarnation.
-	OpTakeOver Operation = 2
 	// OpEndSession: Session.
-	OpEndSession Operation = 3
-	// OpLeave: Session.
-	OpLeave Operation = 4
+	OpEndSession Operation = 2
+	// OpAbandonSession: Session. The client stops its heartbeats without notifying the service.
+	OpAbandonSession Operation = 3
 	// OpAcquire: Session, Owner, Path, Mode, And, Wait, Hold, Delay; returns Token, Floor,
 	// And.
-	OpAcquire Operation = 5
+	OpAcquire Operation = 4
 	// OpTry is OpAcquire with a Wait of 0.
-	OpTry Operation = 6
+	OpTry Operation = 5
 	// OpRelease: Session, Owner, Path, Mode, Token.
-	OpRelease Operation = 7
+	OpRelease Operation = 6
 	// OpValidate: Session, Owner, Path, Mode, Token.
-	OpValidate Operation = 8
+	OpValidate Operation = 7
 	// OpListLocks: Path (the prefix), Stale, Limit, After; returns View. Each page of a listing is
 	// a separate operation.
-	OpListLocks Operation = 9
+	OpListLocks Operation = 8
 	// OpListSessions: Stale, Limit; returns View.
-	OpListSessions Operation = 10
+	OpListSessions Operation = 9
 	// OpListWaiters: Path, Stale, Limit; returns View.
-	OpListWaiters Operation = 11
+	OpListWaiters Operation = 10
 	// OpStatus asks a node for its status.
-	OpStatus Operation = 12
+	OpStatus Operation = 11
 	// OpClose closes the client, which ends the validity of every grant.
-	OpClose Operation = 13
+	OpClose Operation = 12
 	// OpConvert: Session, Owner, Path, Mode (the new one), Token (as the caller knows
 	// it), Wait; returns Token, Floor.
-	OpConvert Operation = 14
+	OpConvert Operation = 13
 	// OpSetValue: Session, Path, Token, Data, Checked, Version, GoesWithGrant; returns
 	// Value.
-	OpSetValue Operation = 30
+	OpSetValue Operation = 29
 	// OpReadValue: Path, Stale, Cached; returns Value.
-	OpReadValue Operation = 31
+	OpReadValue Operation = 30
 	// OpSetRules: Session, Path, Hierarchy, Policy, Scheme; zero fields leave the current rule
 	// unchanged.
-	OpSetRules Operation = 32
+	OpSetRules Operation = 31
 	// OpSteal acts for Session without its secret; OutcomeOK means that a node allowed it.
-	OpSteal Operation = 33
+	OpSteal Operation = 32
 	// OpAcquireLease: SecretHash, Path, Mode, And, Wait, Hold, Delay, Data, Checked, Version; returns Session (the number of the
 	// lease), Token, Floor, And.
-	OpAcquireLease Operation = 34
+	OpAcquireLease Operation = 33
 	// OpExtendLease: SecretHash, Path, And, Hold; returns the same.
-	OpExtendLease Operation = 35
+	OpExtendLease Operation = 34
 	// OpReleaseLease: SecretHash, Path, And, Token (if the caller knows it).
-	OpReleaseLease Operation = 36
+	OpReleaseLease Operation = 35
 	// OpTakeKeys makes keys at a Redis port if none of them exists: Path, And, Data (their value), Hold; may return Token, And.
-	OpTakeKeys Operation = 37
+	OpTakeKeys Operation = 36
 	// OpReadToken: Path, Data; returns Token if the key has that value.
-	OpReadToken Operation = 38
+	OpReadToken Operation = 37
 	// OpHoldKeys gives keys another end if all have the value: Path, And, Data, Hold (0 for no end), Token (if the caller knows it).
-	OpHoldKeys Operation = 39
+	OpHoldKeys Operation = 38
 	// OpDeleteKeys deletes them on the same condition: Path, And, Data, Token.
-	OpDeleteKeys Operation = 40
+	OpDeleteKeys Operation = 39
 	// OpProgram sends commands to a Redis port: Path (the database), Program; returns Replies, also if the outcome is unknown.
-	OpProgram Operation = 41
+	OpProgram Operation = 40
 	// OpFollow reads a Follow stream of the HTTP API: Session; returns View.Position (that of the state), Followed.
-	OpFollow Operation = 42
+	OpFollow Operation = 41
 	// OpUseReleased calls the method Data of an acquisition that was released: Session, Owner, Path, Token. It must fail.
-	OpUseReleased Operation = 43
+	OpUseReleased Operation = 42
 )
 
 var operationNames = names{
-	OpOpenSession:  "open-session",
-	OpTakeOver:     "take-over",
-	OpEndSession:   "end-session",
-	OpLeave:        "leave",
-	OpAcquire:      "acquire",
-	OpTry:          "try",
-	OpRelease:      "release",
-	OpValidate:     "validate",
-	OpListLocks:    "list-locks",
-	OpListSessions: "list-sessions",
-	OpListWaiters:  "list-waiters",
-	OpStatus:       "status",
-	OpClose:        "close",
-	OpConvert:      "convert",
-	OpSetValue:     "set-value",
-	OpReadValue:    "read-value",
-	OpSetRules:     "set-rules",
-	OpSteal:        "steal",
-	OpAcquireLease: "acquire-lease",
-	OpExtendLease:  "extend-lease",
-	OpReleaseLease: "release-lease",
-	OpTakeKeys:     "take-keys",
-	OpReadToken:    "read-token",
-	OpHoldKeys:     "hold-keys",
-	OpDeleteKeys:   "delete-keys",
-	OpProgram:      "program",
-	OpFollow:       "follow",
-	OpUseReleased:  "use-released",
+	OpOpenSession:    "open-session",
+	OpEndSession:     "end-session",
+	OpAbandonSession: "abandon-session",
+	OpAcquire:        "acquire",
+	OpTry:            "try",
+	OpRelease:        "release",
+	OpValidate:       "validate",
+	OpListLocks:      "list-locks",
+	OpListSessions:   "list-sessions",
+	OpListWaiters:    "list-waiters",
+	OpStatus:         "status",
+	OpClose:          "close",
+	OpConvert:        "convert",
+	OpSetValue:       "set-value",
+	OpReadValue:      "read-value",
+	OpSetRules:       "set-rules",
+	OpSteal:          "steal",
+	OpAcquireLease:   "acquire-lease",
+	OpExtendLease:    "extend-lease",
+	OpReleaseLease:   "release-lease",
+	OpTakeKeys:       "take-keys",
+	OpReadToken:      "read-token",
+	OpHoldKeys:       "hold-keys",
+	OpDeleteKeys:     "delete-keys",
+	OpProgram:        "program",
+	OpFollow:         "follow",
+	OpUseReleased:    "use-released",
 }
 
 // Outcome is how an operation ended for its caller.

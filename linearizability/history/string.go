@@ -54,7 +54,7 @@ func (c Call) Title() string { return strings.TrimSpace(c.Operation.String() + "
 // String implements Event.
 func (r Return) String() string {
 	return fmt.Sprintf("operation %d returns %v%s", r.Op, r.Outcome, set("", r.Error, "", r.Detail, "session", r.Session,
-		"incarnation", r.Incarnation, "token", r.Token, "floor", r.Floor, "and", r.And, "value", r.Value.Data, "version", r.Value.Version,
+		"token", r.Token, "floor", r.Floor, "and", r.And, "value", r.Value.Data, "version", r.Value.Version,
 		"held", r.View.Held, "as of", r.View.Position, "locks", len(r.View.Locks),
 		"sessions", len(r.View.Sessions), "waiters", len(r.View.Waiters), "", r.Replies, "", r.Followed))
 }
@@ -72,7 +72,7 @@ func (a Answer) String() string {
 
 // String returns the command with all set fields.
 func (c Command) String() string {
-	return strings.TrimSpace(c.Kind.String()+" "+c.Path) + set("", c.Mode, "and", c.And, "session", c.Session, "incarnation", c.Incarnation,
+	return strings.TrimSpace(c.Kind.String()+" "+c.Path) + set("", c.Mode, "and", c.And, "session", c.Session,
 		"sequence", c.Sequence, "owner", c.Owner, "token", c.Token, "data", c.Data, "if version", c.Version,
 		"target", c.Target, "rules", c.ACL.Rules, "quotas", c.ACL.Quotas, "node", c.Node,
 		"term", c.Term, "wait", lasting(c.Wait), "stale", lasting(c.Stale), "lease", c.lease(), "keys", c.Keys, "again", c.IsRetry)
@@ -80,7 +80,7 @@ func (c Command) String() string {
 
 // lease returns the start of the secret's hash, which is all that names a lease in its commands.
 func (c Command) lease() string {
-	if c.Kind == CommandOpenSession || c.Kind == CommandTakeOver {
+	if c.Kind == CommandOpenSession {
 		return ""
 	}
 	return fmt.Sprintf("%.8s", c.SecretHash)
@@ -96,38 +96,35 @@ func (r Result) String() string {
 		token = 0
 	}
 	return s + set("", r.Reason, "", r.Code, "limit", r.Limit, "", r.Cancel,
-		"session", r.Session, "incarnation", r.Incarnation, "token", token,
-		"waiter", r.Waiter, "ahead", r.Ahead, "remaining", r.Remaining, "version", r.Version, "takeover_wait", lasting(r.TakeoverWait),
-		"last sequence", r.LastSequence, "changed", r.Changed, "keys", r.Keys, "at", r.Position)
+		"session", r.Session, "token", token,
+		"waiter", r.Waiter, "ahead", r.Ahead, "remaining", r.Remaining, "version", r.Version,
+		"changed", r.Changed, "keys", r.Keys, "at", r.Position)
 }
 
 // changeWords are printed between the session, if any, and the path. Other kinds print their names.
 var changeWords = map[ChangeKind]string{
-	ChangeLeadershipBegan:  "becomes leader",
-	ChangeSessionOpened:    "is opened",
-	ChangeSessionTakenOver: "is taken over",
-	ChangeSessionLeft:      "is left to others",
-	ChangeSessionJeopardy:  "is silent",
-	ChangeSessionAlive:     "is heard again",
-	ChangeSessionExpired:   "expires",
-	ChangeSessionEnded:     "is ended by its client",
-	ChangeSessionGone:      "has no grants and waits any more",
-	ChangeQueued:           "waits for",
-	ChangeGranted:          "is granted",
-	ChangeReentered:        "acquires once more",
-	ChangeLeftOnce:         "releases once",
-	ChangeGrantEnded:       "no longer holds",
-	ChangeWaitEnded:        "no longer waits for",
-	ChangeClosed:           "a lock delay begins on",
-	ChangeReopened:         "the lock delay is over on",
-	ChangeConverted:        "converts its grant of",
-	ChangeValueSet:         "sets the value of",
-	ChangeValueCleared:     "clears the value of",
-	ChangeRulesSet:         "sets the rules of",
-	ChangeACLSet:           "sets the access control list of",
-	ChangeRevoking:         "is asked to release",
-	ChangeLeftBehind:       "is over and leaves a persistent grant of",
-	ChangeTTLChanged:       "has another TTL",
+	ChangeLeadershipBegan: "becomes leader",
+	ChangeSessionOpened:   "is opened",
+	ChangeSessionJeopardy: "is silent",
+	ChangeSessionAlive:    "is heard again",
+	ChangeSessionExpired:  "expires",
+	ChangeSessionEnded:    "is ended by its client",
+	ChangeSessionGone:     "has no grants and waits any more",
+	ChangeQueued:          "waits for",
+	ChangeGranted:         "is granted",
+	ChangeReentered:       "acquires once more",
+	ChangeLeftOnce:        "releases once",
+	ChangeGrantEnded:      "no longer holds",
+	ChangeWaitEnded:       "no longer waits for",
+	ChangeClosed:          "a lock delay begins on",
+	ChangeReopened:        "the lock delay is over on",
+	ChangeConverted:       "converts its grant of",
+	ChangeValueSet:        "sets the value of",
+	ChangeValueCleared:    "clears the value of",
+	ChangeRulesSet:        "sets the rules of",
+	ChangeACLSet:          "sets the access control list of",
+	ChangeRevoking:        "is asked to release",
+	ChangeLeftBehind:      "is over and leaves a persistent grant of",
 }
 
 // String returns the change with all set fields.
@@ -139,7 +136,7 @@ func (c Change) String() string {
 	does := cmp.Or(changeWords[c.Kind], c.Kind.String())
 	return strings.TrimSpace(who+" "+does+" "+c.Path) + set("", c.Mode, "owner", c.Owner, "token", c.Token,
 		"previous token", c.Previous, "floor", c.Floor, "count", c.Count, "permits", c.Permits, "waiter", c.Waiter, "until", lasting(c.Until),
-		"", c.Reason, "term", c.Term, "revocation", c.Revocation, "incarnation", c.Incarnation, "TTL", lasting(c.TTL), "data", c.Value.Data,
+		"", c.Reason, "term", c.Term, "revocation", c.Revocation, "data", c.Value.Data,
 		"version", c.Value.Version, "at", c.Position)
 }
 
@@ -169,7 +166,7 @@ func (a Act) String() string {
 
 // String implements Event.
 func (s Session) String() string {
-	return fmt.Sprintf("%s considers session %d %v%s", s.Client, s.Session, s.State, set("", s.Cause, "incarnation", s.Incarnation))
+	return fmt.Sprintf("%s considers session %d %v%s", s.Client, s.Session, s.State, set("", s.Cause))
 }
 
 // String implements Event.

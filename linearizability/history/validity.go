@@ -10,14 +10,10 @@ type Valid struct {
 	Client  string `json:"client"`
 	Worker  string `json:"worker,omitzero"`
 	Session uint64 `json:"session"`
-	// Incarnation is the session's incarnation when the client got the acquisition; 0 means
-	// unknown. The client may have taken over its own session since, and have other acquisitions of
-	// the newer incarnation.
-	Incarnation uint32 `json:"incarnation,omitzero"`
-	Owner       uint64 `json:"owner"`
-	Path        string `json:"path"`
-	Mode        Mode   `json:"mode"`
-	Token       uint64 `json:"token,string"`
+	Owner   uint64 `json:"owner"`
+	Path    string `json:"path"`
+	Mode    Mode   `json:"mode"`
+	Token   uint64 `json:"token,string"`
 	// Held is the answer. For is how long the grant stays valid from now on, by the client's clock.
 	Held bool          `json:"held"`
 	For  time.Duration `json:"for_ns,omitzero"`
@@ -51,12 +47,11 @@ func (a Act) To() string { return cmp.Or(a.Resource, a.Path) }
 
 // Session is the state of a session from now on, as its client sees it.
 type Session struct {
-	Client      string        `json:"client"`
-	Session     uint64        `json:"session"`
-	Incarnation uint32        `json:"incarnation,omitzero"`
-	State       SessionState  `json:"state"`
-	TTL         time.Duration `json:"ttl_ns,omitzero"`
-	Grace       time.Duration `json:"grace_ns,omitzero"`
+	Client  string        `json:"client"`
+	Session uint64        `json:"session"`
+	State   SessionState  `json:"state"`
+	TTL     time.Duration `json:"ttl_ns,omitzero"`
+	Grace   time.Duration `json:"grace_ns,omitzero"`
 	// Cause is the reason, for humans.
 	Cause string `json:"cause,omitzero"`
 	// Told means that the application learns of the state now, perhaps some time after the client
@@ -67,10 +62,9 @@ type Session struct {
 // Sent records that a client received an acknowledgement that extends its session, and when it sent
 // the acknowledged message.
 type Sent struct {
-	Client      string `json:"client"`
-	Session     uint64 `json:"session"`
-	Incarnation uint32 `json:"incarnation,omitzero"`
-	What        Beat   `json:"what"`
+	Client  string `json:"client"`
+	Session uint64 `json:"session"`
+	What    Beat   `json:"what"`
 	// Sending is the true time at which the message was sent. The line's own time is that of the
 	// acknowledgement.
 	Sending time.Duration `json:"sending_ns"`
@@ -90,8 +84,6 @@ const (
 	BeatHeartbeat Beat = 1
 	// BeatOpen is the request that opened the session.
 	BeatOpen Beat = 2
-	// BeatTakeOver is the request that took over the session.
-	BeatTakeOver Beat = 3
 )
 
-var beatNames = names{BeatHeartbeat: "heartbeat", BeatOpen: "open", BeatTakeOver: "take-over"}
+var beatNames = names{BeatHeartbeat: "heartbeat", BeatOpen: "open"}

@@ -13,7 +13,7 @@ func (s *Service) acquire(x *session, c *history.Command) history.Result {
 		return s.refuse(history.ReasonAlreadyWaiting)
 	}
 	w := &waiter{
-		session: x, incarnation: c.Incarnation, owner: c.Owner, sequence: c.Sequence, hold: c.Hold, delay: c.Delay,
+		session: x, owner: c.Owner, sequence: c.Sequence, hold: c.Hold, delay: c.Delay,
 		persistent: c.Persistent, priority: c.Priority, index: s.index, sinceTime: s.now, deadline: s.endOf(c.Wait),
 		requested: append([]history.LockRequest{{Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of}}, c.And.Items()...),
 	}

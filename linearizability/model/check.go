@@ -27,14 +27,10 @@ func invalid(c *history.Command) bool {
 		return c.Term == 0 || c.Session == 0
 	case history.CommandOpenSession:
 		return invalidTTL(c) || len(c.Principal) > maxPrincipalBytes || len(c.Label) > maxLabelBytes || len(c.Outers.Items()) > maxOuters
-	case history.CommandLengthen:
-		return c.Term == 0 || c.Session == 0 || invalidTTL(c)
 	case history.CommandAcquireLease, history.CommandExtendLease, history.CommandReleaseLease, history.CommandChangeKeys:
 		return invalidLease(c)
-	case history.CommandTakeOver:
-		return c.Session == 0 || c.Nonce == 0 || len(c.Principal) > maxPrincipalBytes
 	}
-	if c.Session == 0 || c.Sequence < 1 || c.Sequence > maxSequence || c.Incarnation == 0 || c.AckedThrough >= c.Sequence {
+	if c.Session == 0 || c.Sequence < 1 || c.Sequence > maxSequence || c.AckedThrough >= c.Sequence {
 		return true
 	}
 	return requests[c.Kind].invalid != nil && requests[c.Kind].invalid(c)

@@ -26,11 +26,8 @@ func (s *Service) convert(x *session, c *history.Command) history.Result {
 	if g.mode == history.Permit {
 		return s.refuse(history.ReasonPermits)
 	}
-	if left := s.takeoverWait(x); left > 0 && g.incarnation < x.incarnation && history.Adds(g.mode, c.Mode) {
-		return s.mustWait(left)
-	}
 	w := &waiter{
-		session: x, incarnation: c.Incarnation, owner: c.Owner, sequence: c.Sequence, age: g.age, converts: g,
+		session: x, owner: c.Owner, sequence: c.Sequence, age: g.age, converts: g,
 		index: s.index, sinceTime: s.now, deadline: s.endOf(c.Wait), requested: []history.LockRequest{{Path: c.Path, Mode: c.Mode}},
 	}
 	w.places = s.places(w.requested...)

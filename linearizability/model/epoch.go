@@ -13,7 +13,7 @@ import (
 // hold locks stay until they expire. Waiting requests are gone. Persistent grants, lock delays, values and
 // rules stay. Later tokens are above all earlier ones, and later grants exclude all earlier tokens.
 // A lease may have been claimed and extended since, so it stays for its longest hold. It can be released, but not extended.
-// A session may have been lengthened, and its holds extended, so both last for the longest possible TTL.
+// A session's holds may have been extended, so they last for at least its TTL.
 func (s *Service) Renew(e history.Epoch) {
 	s.lastToken = e.FirstToken - 1
 	s.unconfirm(e)
@@ -24,7 +24,7 @@ func (s *Service) Renew(e history.Epoch) {
 			continue
 		}
 		if x.lease == nil {
-			x.enterNewEpoch(e)
+			x.enterNewEpoch()
 			s.keepHolds(x, x.ttl)
 		}
 	}
@@ -45,11 +45,7 @@ func (s *Service) Renew(e history.Epoch) {
 }
 
 // enterNewEpoch leaves a session to its expiry. Its client may have sent heartbeats until the end of the epoch.
-func (x *session) enterNewEpoch(e history.Epoch) {
-	if ttl := e.LongestTTL(x.openTTL); ttl > x.ttl {
-		x.ttl, x.grace = ttl, ttl/x.openTTL*x.openGrace
-		x.ttlVersion++
-	}
+func (x *session) enterNewEpoch() {
 	if x.state == history.SessionJeopardy {
 		x.state = history.SessionAlive
 	}

@@ -52,7 +52,7 @@ func (s *Service) keyGrant(path string) *grant {
 
 // requestFor returns the request of a new owner for exclusive locks.
 func (s *Service) requestFor(principal string, paths ...string) *waiter {
-	w := &waiter{session: &session{principal: principal}, incarnation: 1, owner: 1}
+	w := &waiter{session: &session{principal: principal}, owner: 1}
 	for _, path := range paths {
 		w.requested = append(w.requested, history.LockRequest{Path: path, Mode: history.Exclusive})
 	}

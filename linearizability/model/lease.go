@@ -31,7 +31,7 @@ func acquireOf(c *history.Command) *history.Command {
 	all := append([]history.LockRequest{{Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of}}, c.And.Items()...)
 	slices.SortFunc(all, func(a, b history.LockRequest) int { return strings.Compare(a.Path, b.Path) })
 	return &history.Command{
-		Kind: history.CommandAcquire, Incarnation: 1, Sequence: 1, Owner: 1, Wait: c.Wait, Priority: c.Priority, Hold: c.Hold, Delay: c.Delay,
+		Kind: history.CommandAcquire, Sequence: 1, Owner: 1, Wait: c.Wait, Priority: c.Priority, Hold: c.Hold, Delay: c.Delay,
 		Path: all[0].Path, Mode: all[0].Mode, Permits: all[0].Permits, Of: all[0].Of, And: history.ListOf(all[1:]...),
 	}
 }
@@ -86,7 +86,7 @@ func (s *Service) acquireLease(c *history.Command) history.Result {
 func (s *Service) beginLease(c *history.Command, asked history.Command) *session {
 	s.lastSession++
 	x := &session{
-		id: s.lastSession, incarnation: 1, state: history.SessionAlive, secretHash: c.SecretHash, principal: c.Principal,
+		id: s.lastSession, state: history.SessionAlive, secretHash: c.SecretHash, principal: c.Principal,
 		label: c.Label, ttl: c.Hold, opened: s.position(), lease: &lease{asked: asked},
 	}
 	s.sessions[x.id], s.leases = x, append(s.leases, x)

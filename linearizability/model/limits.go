@@ -49,12 +49,8 @@ const (
 	maxSequence = 1 << 62
 	retryHint   = time.Second
 	maxCount    = 1 << 16
-	// takeOversKept is the number of take-over nonces that a session remembers.
-	takeOversKept = 8
 	// agesKept is the number of owners of a session whose ages are remembered because they had to give way.
 	agesKept = 64
-	// leadershipsKept is the number of leaderships whose beginning is remembered.
-	leadershipsKept = 8
 
 	// claimWithin is how long a lease that had to wait lasts without a retry, and receiptsKept how long its secret is remembered.
 	claimWithin  = 10 * time.Second

@@ -46,8 +46,6 @@ type grant struct {
 	// first is the token before the first conversion; 0 means never converted.
 	first uint64
 	delay time.Duration
-	// incarnation is the session's incarnation that requested the grant.
-	incarnation uint32
 	// permits is the number of permits held of a counting lock with of in total.
 	permits uint32
 	of      uint32
@@ -64,10 +62,9 @@ type grant struct {
 }
 
 type waiter struct {
-	id          uint64
-	session     *session
-	incarnation uint32
-	owner       uint64
+	id      uint64
+	session *session
+	owner   uint64
 	// wants lists the requested locks by path; the places follow from them.
 	requested []history.LockRequest
 	places    []place
@@ -185,7 +182,7 @@ func (s *Service) give(w *waiter) []*grant {
 	for _, want := range w.requested {
 		grants = append(grants, &grant{
 			session: w.session, owner: w.owner, mode: want.Mode, permits: want.Permits, of: want.Of, age: w.age,
-			floor: s.floor(s.places(want)), until: s.endOf(w.hold), delay: w.delay, incarnation: w.incarnation,
+			floor: s.floor(s.places(want)), until: s.endOf(w.hold), delay: w.delay,
 			persistent: w.persistent,
 		})
 	}

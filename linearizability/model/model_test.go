@@ -47,7 +47,7 @@ func (s *script) open(name string) uint64 {
 func (s *script) request(session uint64, c history.Command) history.Result {
 	s.t.Helper()
 	s.sequence[session]++
-	c.Session, c.Incarnation, c.Sequence = session, s.sessions[session].incarnation, s.sequence[session]
+	c.Session, c.Sequence = session, s.sequence[session]
 	return s.do(c)
 }
 
@@ -122,7 +122,7 @@ func TestRetryHasOneEffectAndOneAnswer(t *testing.T) {
 	s := begin(t, history.Limits{})
 	a := s.open("a")
 	c := history.Command{
-		Kind: history.CommandAcquire, Session: a, Incarnation: 1, Sequence: 1, Owner: 1, Path: "/x", Mode: history.Exclusive,
+		Kind: history.CommandAcquire, Session: a, Sequence: 1, Owner: 1, Path: "/x", Mode: history.Exclusive,
 	}
 	first := s.do(c)
 	require.Equal(t, first, s.do(c))
@@ -163,23 +163,6 @@ func TestExpiredSessionIsFreedInPortions(t *testing.T) {
 	require.Equal(t, []history.ChangeKind{history.ChangeGrantEnded, history.ChangeGranted}, s.kinds())
 	s.tick(0)
 	require.Equal(t, []history.ChangeKind{history.ChangeSessionGone}, s.kinds())
-}
-
-func TestTakeOverTakeoverWaitsWhatTheOldProcessMayValidIn(t *testing.T) {
-	s := begin(t, history.Limits{})
-	a := s.open("a")
-	s.acquire(a, 1, "/x", history.Exclusive, 0)
-	over := history.Command{Kind: history.CommandTakeOver, Session: a, SecretHash: "a", Principal: "a", Nonce: 7}
-	require.Equal(t, uint32(2), s.do(over).Incarnation)
-	require.Equal(t, uint32(2), s.do(over).Incarnation, "once")
-	s.tick(time.Second) // the wait counts from here on; until then the old process was still served
-	r := s.release(a, 1, "/x", 1)
-	require.Equal(t, history.ReasonTakeoverWait, r.Reason)
-	require.Equal(t, 10*time.Second, r.RetryAfter)
-	s.acquire(a, 1, "/y", history.Exclusive, 0)
-	require.Equal(t, history.ResultReleased, s.release(a, 1, "/y", 2).Kind, "what the new one asked for is its own")
-	s.tick(11 * time.Second)
-	require.Equal(t, history.ResultReleased, s.release(a, 1, "/x", 1).Kind)
 }
 
 func TestDecisionsOfAnotherLeadershipAreRefused(t *testing.T) {

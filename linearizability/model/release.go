@@ -2,7 +2,6 @@ package model
 
 import (
 	"slices"
-	"time"
 
 	"lockstep/linearizability/history"
 )
@@ -12,9 +11,6 @@ func (s *Service) release(x *session, c *history.Command) history.Result {
 	g := s.grantNamed(x, c.Owner, c.Path, c.Token)
 	if g == nil {
 		return s.refuse(history.ReasonNotHolder)
-	}
-	if left := s.takeoverWait(x); left > 0 && g.incarnation < x.incarnation {
-		return s.mustWait(left)
 	}
 	if g.count > 1 {
 		g.count--
@@ -43,12 +39,6 @@ func (s *Service) grantNamed(x *session, owner uint64, path string, token uint64
 		return nil
 	}
 	return g
-}
-
-func (s *Service) mustWait(left time.Duration) history.Result {
-	r := s.refuse(history.ReasonTakeoverWait)
-	r.RetryAfter = left
-	return r
 }
 
 // cancel cancels the acquire with a given sequence, whether or not it has arrived.

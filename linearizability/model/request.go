@@ -10,9 +10,7 @@ var requests = map[history.CommandKind]struct {
 	// right is what the request needs at its path. Whoever only gives something back needs none.
 	right history.Rights
 }{
-	history.CommandLeave:          {perform: (*Service).leave},
 	history.CommandEndSession:     {perform: (*Service).endSession},
-	history.CommandShorten:        {perform: (*Service).shorten, invalid: invalidTTL},
 	history.CommandAcquire:        {perform: (*Service).acquire, invalid: invalidAcquire, right: history.Acquire},
 	history.CommandConvert:        {perform: (*Service).convert, invalid: invalidConvert, right: history.Acquire},
 	history.CommandExtend:         {perform: (*Service).extend, invalid: invalidExtend, right: history.Acquire},
@@ -39,12 +37,6 @@ func (s *Service) request(c *history.Command) history.Result {
 	if x == nil {
 		return refusal
 	}
-	switch {
-	case c.Incarnation < x.incarnation:
-		return s.refuse(history.ReasonSessionSuperseded)
-	case c.Incarnation > x.incarnation:
-		return s.refuse(history.ReasonInvalid)
-	}
 	x.acknowledge(c.AckedThrough, c.SeenThrough)
 	switch {
 	case c.Sequence <= x.acked:
@@ -57,9 +49,6 @@ func (s *Service) request(c *history.Command) history.Result {
 			return s.refuse(history.ReasonSequenceReused)
 		}
 		return kept.result
-	}
-	if x.left {
-		return s.refuse(history.ReasonSessionSuperseded)
 	}
 	result := s.misrouted(x, c)
 	if missing := s.missingRight(x, c); missing != "" {
@@ -80,25 +69,14 @@ func (s *Service) request(c *history.Command) history.Result {
 func body(c *history.Command) history.Command {
 	b := *c
 	b.Session = 0
-	b.Incarnation = 0
 	b.Sequence = 0
 	b.AckedThrough = 0
 	b.SeenThrough = history.Position{}
 	return b
 }
 
-// leave records that the session's process no longer uses it.
-func (s *Service) leave(x *session, _ *history.Command) history.Result {
-	x.left = true
-	s.change(history.Change{Kind: history.ChangeSessionLeft, Session: x.id, Incarnation: x.incarnation})
-	return s.done()
-}
-
 // endSession ends a session at the request of its client.
 func (s *Service) endSession(x *session, _ *history.Command) history.Result {
-	if left := s.takeoverWait(x); left > 0 {
-		return s.mustWait(left)
-	}
 	s.end(x, history.EndSessionEnded)
 	return s.done()
 }

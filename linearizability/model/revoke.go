@@ -48,9 +48,6 @@ func (s *Service) revocationSeen(x *session, c *history.Command) history.Result 
 	if g == nil {
 		return s.done()
 	}
-	if left := s.takeoverWait(x); left > 0 && g.incarnation < x.incarnation {
-		return s.mustWait(left)
-	}
 	s.endGrant(g, g.revocationReason)
 	return s.done()
 }
@@ -65,7 +62,6 @@ func (s *Service) leaveBehind(g *grant, why history.EndReason) {
 	x.grants = remove(x.grants, g)
 	g.session = s.nobody
 	g.owner = 0
-	g.incarnation = 0
 	g.maker = x.principal
 	s.nobody.grants = append(s.nobody.grants, g)
 }

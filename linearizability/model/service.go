@@ -25,11 +25,6 @@ type Service struct {
 	requeueing, reviewing pass
 	reordered             bool
 
-	// leaderships holds the log times at which the last leaderships began; earlier ones are
-	// forgotten.
-	leaderships []time.Duration
-	forgotten   bool
-
 	lastSession    uint64
 	lastWaiter     uint64
 	lastToken      uint64
@@ -85,11 +80,6 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 	s.told = 0
 	s.freed = 0
 	s.changes = nil
-	for _, x := range s.sessions {
-		if x.fresh && s.now > x.takeoverWaitFrom {
-			x.takeoverWaitFrom, x.fresh = s.now, false
-		}
-	}
 	s.lapseDrain()
 	s.moves = int(s.limits.MovesPerEntry)
 	s.step(s.settle)
@@ -137,7 +127,7 @@ func (s *Service) execute(c *history.Command) history.Result {
 	}
 	switch c.Kind { //nolint:exhaustive // the other kinds are requests of sessions
 	case history.CommandBecomeLeader, history.CommandTick, history.CommandSilent, history.CommandAlive,
-		history.CommandExpireSession, history.CommandLengthen, history.CommandRaiseClusterVersion:
+		history.CommandExpireSession, history.CommandRaiseClusterVersion:
 		if c.Term != s.term {
 			return s.refuse(history.ReasonStaleTerm)
 		}
@@ -146,8 +136,6 @@ func (s *Service) execute(c *history.Command) history.Result {
 		return s.putTable(s.nobody, everything, s.tableFor(c), 0 /* counter */)
 	case history.CommandOpenSession:
 		return s.open(c)
-	case history.CommandTakeOver:
-		return s.takeOver(c)
 	case history.CommandAcquireLease:
 		return s.acquireLease(c)
 	case history.CommandExtendLease:
@@ -168,10 +156,6 @@ func (s *Service) decision(c *history.Command) history.Result {
 	case history.CommandBecomeLeader:
 		if s.lastToken == 0 { // a new cluster
 			s.lastToken = c.Token
-		}
-		s.leaderships = append(s.leaderships, s.now)
-		if len(s.leaderships) > leadershipsKept {
-			s.leaderships, s.forgotten = s.leaderships[1:], true
 		}
 		s.change(history.Change{Kind: history.ChangeLeadershipBegan, Term: c.Term, Name: c.Node})
 		return history.Result{Kind: history.ResultBecameLeader, Time: s.now}
@@ -195,8 +179,6 @@ func (s *Service) decision(c *history.Command) history.Result {
 			x.state = history.SessionAlive
 			s.change(history.Change{Kind: history.ChangeSessionAlive, Session: x.id})
 		}
-	case history.CommandLengthen:
-		s.lengthen(x, c)
 	default: // CommandExpireSession
 		s.end(x, history.EndSessionExpired)
 	}

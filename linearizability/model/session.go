@@ -11,34 +11,18 @@ import (
 
 // session is the state of a session.
 type session struct {
-	id          uint64
-	incarnation uint32
-	state       history.SessionState
+	id    uint64
+	state history.SessionState
 	// why says whether the session has expired or its client has ended it, if state is SessionExpired.
-	why history.EndReason
-	// left means that the process of this incarnation no longer considers any grant valid.
-	left       bool
+	why        history.EndReason
 	secretHash string
 	principal  string
 	label      string
 	ttl, grace time.Duration
-	// openTTL and openGrace are what the client asked for.
-	openTTL, openGrace time.Duration
-	// ttlVersion counts the changes of the TTL.
-	ttlVersion uint64
 	silence    time.Duration
 	opened     history.Position
 	// grantsChanged is the position of the last change to the session's grants.
 	grantsChanged history.Position
-
-	// takenOver means that the session was taken over from a process that may still consider its
-	// grants valid. For a while, nothing may weaken these grants. That time counts from
-	// takeoverWaitFrom, the first log time after the take-over; fresh means that there has been
-	// none yet.
-	takenOver        bool
-	takeoverWaitFrom time.Duration
-	fresh            bool
-	takeOvers        []takeOver
 
 	// outers are the owners of this principal in which the session is nested.
 	outers []history.Outer
@@ -59,14 +43,6 @@ type session struct {
 }
 
 type ownerAge struct{ owner, age uint64 }
-
-// takeOver is a remembered take-over, so that each nonce takes over only once.
-type takeOver struct {
-	nonce        uint64
-	incarnation  uint32
-	position     history.Position
-	lastSequence uint64
-}
 
 // answer is kept for retries, with the body of its request. The body is empty if a cancellation
 // came first.
@@ -98,24 +74,6 @@ func (x *session) acknowledge(acked uint64, seen history.Position) {
 	x.outcomes = slices.DeleteFunc(x.outcomes, func(o history.WaitOutcome) bool {
 		return o.Position.Compare(seen) <= 0
 	})
-}
-
-// takeoverWait returns for how long from now on the service executes nothing that weakens the
-// grants of earlier incarnations. The wait is one TTL from the take-over, and starts again with
-// each leadership that begins before it has passed.
-func (s *Service) takeoverWait(x *session) time.Duration {
-	if !x.takenOver {
-		return 0
-	}
-	until := x.takeoverWaitFrom + x.ttl
-	for i, began := range s.leaderships {
-		// For forgotten leaderships, assume the worst case.
-		unbroken := i == 0 && s.forgotten
-		if began >= x.takeoverWaitFrom && (began < until || unbroken) {
-			until = began + x.ttl
-		}
-	}
-	return max(until-s.now, 0)
 }
 
 // end ends a session and begins to free its grants and waits.

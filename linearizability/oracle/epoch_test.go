@@ -48,7 +48,7 @@ func restored(t *testing.T) *run {
 	a.valid(held, true)
 	a.list("/")
 	r.restore(2)
-	a.record(history.Session{Client: "c1", Session: a.session, Incarnation: 1, State: history.SessionExpired, TTL: ttl, Grace: grace})
+	a.record(history.Session{Client: "c1", Session: a.session, State: history.SessionExpired, TTL: ttl, Grace: grace})
 	b.returned(wait.op, history.Return{Outcome: history.OutcomeUnknown, Error: "ErrUnavailable"})
 	again := r.join("c3")
 	again.release(again.acquire(1, "/x", history.Shared)) // nobody waits any more
@@ -100,15 +100,13 @@ func TestNewEpochThatBreaksAPromise(t *testing.T) {
 		"an old session is continued": {oracle.Witness, func(r *run) {
 			spoil(r, 0, func(e *history.Entry) bool {
 				if len(e.Commands) == 1 && e.Commands[0].Kind == history.CommandExpireSession {
-					e.Commands[0] = history.Command{
-						Kind: history.CommandTakeOver, Session: e.Commands[0].Session, SecretHash: "c1", Principal: "c1", Nonce: 1,
-					}
-					e.Results = []history.Result{{Kind: history.ResultTakenOver, Incarnation: 2}}
+					e.Results = []history.Result{{Kind: history.ResultOpened, Session: e.Commands[0].Session, TTL: ttl, Grace: grace}}
+					e.Commands[0] = history.Command{Kind: history.CommandOpenSession, SecretHash: "c1", Principal: "c1", TTL: ttl, Grace: grace}
 					return true
 				}
 				return false
 			})
-		}, "it follows from the log: refused"},
+		}, "it follows from the log: opened"},
 		"the old grants are freed at once": {oracle.Time, func(r *run) {
 			from := 0
 			for i, l := range r.log.Lines {
@@ -157,7 +155,7 @@ func TestNewEpochEndsSessionsEarly(t *testing.T) {
 			r.restore(2)
 		}
 		r.pass(time.Second)
-		a.record(history.Session{Client: "c1", Session: a.session, Incarnation: 1, State: history.SessionExpired, TTL: ttl, Grace: grace})
+		a.record(history.Session{Client: "c1", Session: a.session, State: history.SessionExpired, TTL: ttl, Grace: grace})
 		a.valid(held, false)
 		return r
 	}
@@ -179,8 +177,8 @@ func TestSessionArrivesInTheNextEpoch(t *testing.T) {
 		if restored {
 			r.restore(2)
 		}
-		r.record(history.Sent{Client: "c1", Session: p.session, Incarnation: 1, What: history.BeatOpen, Sending: sending, TTL: ttl, Grace: grace})
-		p.returned(op, history.Return{Outcome: history.OutcomeOK, Session: p.session, Incarnation: 1})
+		r.record(history.Sent{Client: "c1", Session: p.session, What: history.BeatOpen, Sending: sending, TTL: ttl, Grace: grace})
+		p.returned(op, history.Return{Outcome: history.OutcomeOK, Session: p.session})
 		p.sees(history.SessionExpired)
 		return r
 	}

@@ -27,7 +27,7 @@ func TestHeldExcusesOnlyWhatDelaysHeartbeats(t *testing.T) {
 				r.record(e)
 			}
 			p.pass(time.Minute)
-			r.record(history.Session{Client: "c1", Session: p.session, Incarnation: 1, State: history.SessionJeopardy, TTL: ttl})
+			r.record(history.Session{Client: "c1", Session: p.session, State: history.SessionJeopardy, TTL: ttl})
 			assert.Equal(t, c.excused, oracle.Held.Check(&r.log).Broken == 0)
 		})
 	}
@@ -41,7 +41,7 @@ func TestTimeExcusesOnlyWhatMayDeliverALateHeartbeat(t *testing.T) {
 		"a link of the dead client":      {joined("c3", "n1"), true},
 		"a link between nodes":           {joined("n2", "n1"), true},
 		"a node that resumes":            {history.Process{Name: "n2", Fate: history.ProcessResumed}, true},
-		"an attempt to take over":        {history.Request{Command: history.Command{Kind: history.CommandBindSession, Session: 3}}, true},
+		"an attempt to bind":             {history.Request{Command: history.Command{Kind: history.CommandBindSession, Session: 3}}, false},
 		"a link of another client":       {joined("c1", "n1"), false},
 		"a fault that impaired nothing":  {history.Fault{Edge: history.FaultHeals}, false},
 		"a new process of the same name": {start("c3"), false},

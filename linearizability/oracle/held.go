@@ -67,18 +67,13 @@ type keeping struct {
 
 // life is the state of a session according to the log.
 type life struct {
-	incarnation uint32
-	over        bool
-	// minValidity is the minimum time for which a heartbeat keeps the session valid. The service may
-	// lengthen the TTL with which the session was opened, but never shortens it below that.
+	over bool
+	// minValidity is how long a heartbeat keeps the session valid, according to the service.
 	minValidity time.Duration
 	// changed is when the session's grants last changed.
 	changed time.Duration
 	// bound is when a client last asked to bind the session to another connection; 0 means never.
 	bound time.Duration
-	// longer is the time for which a heartbeat keeps the session valid under the longer TTL that
-	// the service set at lengthened. It is 0 unless the client has yet to learn of a longer TTL.
-	longer, lengthened time.Duration
 }
 
 // tenant is a client process with a session.
@@ -118,8 +113,6 @@ func (k *keeping) line(l history.Line) {
 		switch e.Command.Kind { //nolint:exhaustive // the other events give nothing up
 		case history.CommandBindSession:
 			k.life(e.Command.Session).bound = l.At
-		case history.CommandShorten:
-			k.life(e.Command.Session).longer = 0
 		case history.CommandRevocationSeen:
 			k.letGo(l.At, e.Command)
 		}
@@ -147,7 +140,7 @@ func (k *keeping) forget(client string) {
 func (k *keeping) called(l history.Line, c history.Call) {
 	k.calls[c.Op] = l
 	switch c.Operation { //nolint:exhaustive // the other operations give nothing up
-	case history.OpEndSession, history.OpLeave:
+	case history.OpEndSession, history.OpAbandonSession:
 		delete(k.tenants, tenant{c.Client, c.Session})
 	case history.OpClose:
 		k.forget(c.Client)
@@ -172,12 +165,6 @@ func (k *keeping) entry(l history.Line, e history.Entry) {
 	if e.Unknown {
 		clear(k.tenants)
 	}
-	for i, c := range e.Commands {
-		if c.Kind == history.CommandLengthen && i < len(e.Results) && e.Results[i].Kind != history.ResultRefused {
-			s := k.life(c.Session)
-			s.longer, s.lengthened = c.TTL-c.Grace, l.At
-		}
-	}
 	for _, c := range e.Changes {
 		if c.Path != "" && c.Session != 0 {
 			k.life(c.Session).changed = l.At
@@ -185,9 +172,6 @@ func (k *keeping) entry(l history.Line, e history.Entry) {
 		switch c.Kind { //nolint:exhaustive // the other changes end nothing
 		case history.ChangeSessionOpened:
 			k.life(c.Session) // its answer may arrive after a new epoch has ended it
-		case history.ChangeSessionTakenOver:
-			k.life(c.Session).incarnation = c.Incarnation
-			k.leave(c.Session)
 		case history.ChangeSessionExpired, history.ChangeSessionEnded:
 			k.life(c.Session).over = true
 			k.leave(c.Session)
@@ -224,7 +208,7 @@ func (k *keeping) leave(session uint64) {
 	for _, g := range k.grants {
 		if g.session == session {
 			clear(g.had)
-			clear(g.yields) // the new process releases it at once
+			clear(g.yields)
 		}
 	}
 }

@@ -22,11 +22,10 @@ func (k *keeping) returned(l history.Line, e history.Return) {
 	}
 	s := k.tenants[tenant{c.Client, c.Session}]
 	switch e.Error {
-	case "ErrSessionExpired", "ErrSuperseded":
-		// A take-over and a theft name no incarnation. Their credential may be that of an earlier one.
-		if s != nil && s.had && (c.Incarnation == s.incarnation || c.Incarnation == 0 && (e.Error != "ErrSuperseded" || s.incarnation == 1)) {
+	case "ErrSessionExpired":
+		if s != nil && s.had {
 			k.checked()
-			k.broke([]uint64{begun.Seq, l.Seq}, "%s is told that session %d is over, although it is alive and nobody else has taken it over: %s",
+			k.broke([]uint64{begun.Seq, l.Seq}, "%s is told that session %d is over, although it is alive: %s",
 				c.Worker, c.Session, e.Detail)
 		}
 	case "ErrRevoked":
@@ -49,8 +48,8 @@ func (k *keeping) returned(l history.Line, e history.Return) {
 // got records the sessions and grants that the application received.
 func (k *keeping) got(l history.Line, c history.Call, e history.Return) {
 	switch c.Operation { //nolint:exhaustive // the other operations return nothing that lasts
-	case history.OpOpenSession, history.OpTakeOver:
-		if s := k.tenants[tenant{c.Client, e.Session}]; s != nil && s.incarnation == e.Incarnation {
+	case history.OpOpenSession:
+		if s := k.tenants[tenant{c.Client, e.Session}]; s != nil {
 			s.had = !c.HTTP // the workload itself keeps a session over HTTP
 		}
 	case history.OpAcquire, history.OpTry:

@@ -112,12 +112,9 @@ func (k *keeping) says(l history.Line, e history.Valid) {
 	if s == nil || !s.had || g.over != 0 || g.releasing[worker] {
 		return
 	}
-	if e.Incarnation != 0 && e.Incarnation != s.incarnation {
-		return // the client has taken over its own session
-	}
 	if _, known := g.had[worker]; !known {
 		if !e.Held {
-			return // it belongs to the process that has taken over the session
+			return // no call has returned the grant to this worker
 		}
 		g.had[worker] = l.At
 	}

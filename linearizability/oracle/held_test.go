@@ -58,33 +58,16 @@ func TestHeldAcceptsWhatIsRight(t *testing.T) {
 			p.acquire(1, "/q", history.Exclusive)
 			p.pass(4 * time.Second)
 			r.record(history.Sent{
-				Client: "c1", Session: p.session, Incarnation: 1, What: history.BeatHeartbeat, Sending: r.at, TTL: ttl, Grace: grace, Behind: true,
+				Client: "c1", Session: p.session, What: history.BeatHeartbeat, Sending: r.at, TTL: ttl, Grace: grace, Behind: true,
 			})
 			p.pass(2 * time.Second)
 			p.says(g, 0)
 		},
-		"a TTL that the service has lengthened, and the client shortens again": func(_ *run, p *person, g history.Grant) {
-			p.lengthened()
-			p.pass(2 * time.Second)
-			p.ask(p.request(history.Command{Kind: history.CommandShorten, TTL: ttl, Grace: grace}))
-			for range 5 {
-				p.beat()
-			}
-			p.says(g, 5995*time.Millisecond)
-		},
-		"the session's TTL after the service was refused a longer one": func(r *run, p *person, g history.Grant) {
-			r.commit(history.Command{Kind: history.CommandLengthen, Term: r.term + 1, Session: p.session, TTL: 2 * ttl, Grace: 2 * grace})
-			for range 5 {
-				p.pass(time.Second)
-				p.beat()
-			}
-			p.says(g, 5995*time.Millisecond)
-		},
 		"a grant of a client that is behind on a new connection": func(r *run, p *person, g history.Grant) {
 			p.pass(4500 * time.Millisecond)
-			p.ask(history.Command{Kind: history.CommandBindSession, Session: p.session, Incarnation: 1})
+			p.ask(history.Command{Kind: history.CommandBindSession, Session: p.session})
 			r.record(history.Sent{
-				Client: "c1", Session: p.session, Incarnation: 1, What: history.BeatHeartbeat, Sending: r.at, TTL: ttl, Grace: grace, Behind: true,
+				Client: "c1", Session: p.session, What: history.BeatHeartbeat, Sending: r.at, TTL: ttl, Grace: grace, Behind: true,
 			})
 			p.pass(3 * time.Second)
 			p.says(g, 0)
@@ -100,26 +83,10 @@ func TestHeldAcceptsWhatIsRight(t *testing.T) {
 			p.letsGo(p.commit(p.request(acquireOf(g.Owner, g.Path, history.Exclusive, -1)))[0].Grant)
 			p.returned(op, history.Return{Outcome: history.OutcomeUnknown, Error: "ErrRevoked"})
 		},
-		"the error of a worker that has what its client left, and another worker took over": func(_ *run, p *person, g history.Grant) {
-			p.leaveToAnother()
-			op := p.call(history.Call{Operation: history.OpValidate, Session: p.session, Incarnation: 1, Path: g.Path, Token: g.Token})
+		"the error in an abandoned session": func(_ *run, p *person, g history.Grant) {
+			p.call(history.Call{Operation: history.OpAbandonSession, Session: p.session})
+			op := p.call(history.Call{Operation: history.OpValidate, Session: p.session, Path: g.Path, Token: g.Token})
 			p.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrSessionExpired"})
-		},
-		"the error of a worker that has what it left, and took over again": func(_ *run, p *person, g history.Grant) {
-			p.leaveToAnother()
-			p.record(history.Call{
-				Op: 100, Client: p.name, Worker: p.name + "/w2", Operation: history.OpRelease, Session: p.session, Incarnation: 1, Token: g.Token,
-			})
-			p.returned(100, history.Return{Outcome: history.OutcomeClosed, Error: "ErrSessionExpired"})
-		},
-		"what a client still has of a session that it has taken over from itself": func(_ *run, p *person, g history.Grant) {
-			p.commit(history.Command{Kind: history.CommandTakeOver, Session: p.session, SecretHash: p.name, Principal: p.name, Nonce: 7})
-			p.takenOverByAnother()
-			p.record(history.Sent{
-				Client: p.name, Session: p.session, Incarnation: 2, What: history.BeatHeartbeat, Sending: p.at, TTL: ttl, Grace: grace,
-			})
-			p.pass(time.Second)
-			p.saysAs(1, g, 4*time.Second)
 		},
 		"a context that hears late of doubt that has passed": func(_ *run, p *person, g history.Grant) {
 			p.pass(6 * time.Second)
@@ -206,28 +173,23 @@ func TestHeldCatches(t *testing.T) {
 		"a session that is lost early": {nil, func(_ *run, p *person, _ history.Grant) { p.sees(history.SessionExpired) }, "considers session"},
 		"a client that sends no heartbeats": {nil, func(r *run, p *person, _ history.Grant) {
 			p.pass(time.Minute)
-			r.record(history.Session{Client: "c1", Session: p.session, Incarnation: 1, State: history.SessionJeopardy, TTL: ttl})
+			r.record(history.Session{Client: "c1", Session: p.session, State: history.SessionJeopardy, TTL: ttl})
 		}, "it sends too few heartbeats"},
 		"an error that says so": {nil, func(_ *run, p *person, g history.Grant) {
 			op := p.call(history.Call{Operation: history.OpValidate, Session: p.session, Path: g.Path, Token: g.Token})
 			p.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrSessionExpired"})
 		}, "is told that session"},
-		"an error that says so of a later incarnation": {nil, func(_ *run, p *person, g history.Grant) {
-			p.leaveToAnother()
-			op := p.call(history.Call{Operation: history.OpValidate, Session: p.session, Incarnation: 2, Path: g.Path, Token: g.Token})
-			p.returned(op, history.Return{Outcome: history.OutcomeUnknown, Error: "ErrSuperseded"})
-		}, "is told that session"},
 		"a client that is behind although nothing has happened": {nil, func(r *run, p *person, g history.Grant) {
 			p.pass(4500 * time.Millisecond)
 			r.record(history.Sent{
-				Client: "c1", Session: p.session, Incarnation: 1, What: history.BeatHeartbeat, Sending: r.at, TTL: ttl, Grace: grace, Behind: true,
+				Client: "c1", Session: p.session, What: history.BeatHeartbeat, Sending: r.at, TTL: ttl, Grace: grace, Behind: true,
 			})
 			p.pass(3 * time.Second)
 			p.says(g, 0)
 		}, "holds token 1 valid for 0s"},
 		"a TTL that is shorter than the session's": {nil, func(r *run, p *person, g history.Grant) {
 			r.record(history.Sent{
-				Client: "c1", Session: p.session, Incarnation: 1, What: history.BeatHeartbeat, Sending: r.at, TTL: ttl / 2, Grace: grace / 2,
+				Client: "c1", Session: p.session, What: history.BeatHeartbeat, Sending: r.at, TTL: ttl / 2, Grace: grace / 2,
 			})
 			p.pass(4 * time.Second)
 			p.says(g, 0)
@@ -237,15 +199,6 @@ func TestHeldCatches(t *testing.T) {
 			p.pass(time.Second)
 			p.says(g, 0)
 		}, "holds token 1 valid for 0s"},
-		"a longer TTL that is ignored": {nil, func(_ *run, p *person, g history.Grant) {
-			p.lengthened()
-			p.pass(2 * time.Second)
-			for range 5 {
-				p.beat()
-			}
-			p.pass(time.Second)
-			p.says(g, 4990*time.Millisecond)
-		}, "holds token 1 valid for 4.99s"},
 		"a refusal of who has let go of what is revoked": {nil, func(_ *run, p *person, g history.Grant) {
 			p.commit(p.request(history.Command{Kind: history.CommandRevoke, Path: g.Path, Token: g.Token}))
 			p.ask(p.request(history.Command{Kind: history.CommandRevocationSeen, Number: 1}))
@@ -289,13 +242,10 @@ func TestWaitsEndWithTheirProcess(t *testing.T) {
 }
 
 // says records an answer to the question whether a grant is held.
-func (p *person) says(g history.Grant, left time.Duration) { p.saysAs(0, g, left) }
-
-// saysAs is says for an incarnation of the session.
-func (p *person) saysAs(incarnation uint32, g history.Grant, left time.Duration) {
+func (p *person) says(g history.Grant, left time.Duration) {
 	p.record(history.Valid{
 		Client: p.name, Worker: p.name + "/w1", Session: p.session,
-		Incarnation: incarnation, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token,
+		Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token,
 		Held: left > 0, For: left,
 	})
 }
@@ -309,27 +259,7 @@ func (p *person) ends(g history.Grant) {
 
 // sees records the session's state as the client sees it.
 func (p *person) sees(state history.SessionState) {
-	p.record(history.Session{Client: p.name, Session: p.session, Incarnation: 1, State: state, TTL: ttl, Grace: grace})
-}
-
-// leaveToAnother leaves the session, and another worker of the client takes it over.
-func (p *person) leaveToAnother() {
-	p.call(history.Call{Operation: history.OpLeave, Session: p.session})
-	p.takenOverByAnother()
-}
-
-// takenOverByAnother lets another worker of the client take over the session.
-func (p *person) takenOverByAnother() {
-	p.record(history.Call{Op: 99, Client: p.name, Worker: p.name + "/w2", Operation: history.OpTakeOver, Session: p.session})
-	p.record(history.Sent{
-		Client: p.name, Session: p.session, Incarnation: 2, What: history.BeatTakeOver, Sending: p.at, TTL: ttl, Grace: grace,
-	})
-	p.returned(99, history.Return{Outcome: history.OutcomeOK, Session: p.session, Incarnation: 2})
-}
-
-// lengthened lets the service double the session's TTL.
-func (p *person) lengthened() {
-	p.commit(history.Command{Kind: history.CommandLengthen, Term: p.term, Session: p.session, TTL: 2 * ttl, Grace: 2 * grace})
+	p.record(history.Session{Client: p.name, Session: p.session, State: state, TTL: ttl, Grace: grace})
 }
 
 // letsGo lets the owner of a revoked grant release it.

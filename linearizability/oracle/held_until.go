@@ -60,7 +60,6 @@ func (k *keeping) left(client string, v validity, now time.Duration) time.Durati
 
 // keptSession is a session that a client must consider valid.
 type keptSession struct {
-	incarnation uint32
 	// had means that the application got the session.
 	had bool
 	// session and grants say until when each is valid, by the newest acknowledgements.
@@ -70,8 +69,6 @@ type keptSession struct {
 	heard time.Duration
 	// lapsed is the last time at which the grants were not certainly valid.
 	lapsed time.Duration
-	// ignored counts the acknowledgements with a longer TTL that the client did not adopt.
-	ignored int
 }
 
 // surely returns how long something is certainly valid, and by which acknowledgement. The client
@@ -93,23 +90,19 @@ const maxValidities = 4
 // knows all changes to them.
 func (k *keeping) acknowledged(l history.Line, e history.Sent) {
 	now := k.life(e.Session)
-	if now.over || now.incarnation > e.Incarnation {
+	if now.over {
 		return // an outdated acknowledgement
 	}
 	t := tenant{e.Client, e.Session}
 	s := k.tenants[t]
-	if s == nil || s.incarnation < e.Incarnation {
-		s = &keptSession{incarnation: e.Incarnation, lapsed: l.At}
+	if s == nil {
+		s = &keptSession{lapsed: l.At}
 		k.tenants[t] = s
-	}
-	if e.What == history.BeatTakeOver {
-		return // after a take-over, the client waits for its own first heartbeat
 	}
 	if _, left := k.surely(e.Client, s.grants, l.At); left <= k.lag {
 		s.lapsed = l.At
 	}
 	v := validity{seq: l.Seq, known: l.At, sent: e.Sending, length: max(e.TTL-e.Grace, now.minValidity)}
-	s.follows(now, &v)
 	s.session = extend(s.session, v)
 	// On a new connection a client may be behind although nothing has changed. It also reconnects
 	// by itself when it learns that another node leads.
@@ -120,25 +113,6 @@ func (k *keeping) acknowledged(l history.Line, e history.Sent) {
 	}
 	s.grants = extend(s.grants, v)
 }
-
-// follows relies on the service's longer TTL if a client continues with a shorter one. The answers
-// to heartbeats report the longer TTL, and may offer a shorter one at once. A client that accepts
-// that offer says so before its next heartbeat.
-func (s *keptSession) follows(now *life, v *validity) {
-	switch {
-	case now.longer == 0 || v.sent < now.lengthened+heardOf:
-		s.ignored = 0
-	case v.length >= now.longer:
-		now.longer, s.ignored = 0, 0
-	case s.ignored < 2:
-		s.ignored++
-	default:
-		v.length = now.longer
-	}
-}
-
-// heardOf is the time after the entry with a longer TTL from which each leader knows it.
-const heardOf = time.Second
 
 // extend adds a period. If the client now uses a shorter TTL, its earlier periods become shorter,
 // too.
@@ -164,14 +138,13 @@ const minHeartbeatValidity = time.Second
 // sees checks a client's view of its session.
 func (k *keeping) sees(l history.Line, e history.Session) {
 	s := k.tenants[tenant{e.Client, e.Session}]
-	if s == nil || !s.had || e.Incarnation != s.incarnation {
+	if s == nil || !s.had {
 		return
 	}
 	switch e.State {
 	case history.SessionExpired, history.SessionEnded:
 		k.checked()
-		k.broke([]uint64{l.Seq},
-			"%s considers session %d lost, although it is alive and nobody else has taken it over: %s", e.Client, e.Session, e.Cause)
+		k.broke([]uint64{l.Seq}, "%s considers session %d lost, although it is alive: %s", e.Client, e.Session, e.Cause)
 	case history.SessionJeopardy:
 		if e.Told {
 			return // this state may be outdated

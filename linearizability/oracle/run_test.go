@@ -96,9 +96,9 @@ func (r *run) join(name string) *person {
 	told := result
 	told.Position.N = ^uint32(0)
 	p.told(call, told)
-	r.record(history.Sent{Client: name, Session: p.session, Incarnation: 1, What: history.BeatOpen, Sending: sending, TTL: ttl, Grace: grace})
-	r.record(history.Session{Client: name, Session: p.session, Incarnation: 1, State: history.SessionAlive, TTL: ttl, Grace: grace})
-	p.returned(op, history.Return{Outcome: history.OutcomeOK, Session: p.session, Incarnation: 1})
+	r.record(history.Sent{Client: name, Session: p.session, What: history.BeatOpen, Sending: sending, TTL: ttl, Grace: grace})
+	r.record(history.Session{Client: name, Session: p.session, State: history.SessionAlive, TTL: ttl, Grace: grace})
+	p.returned(op, history.Return{Outcome: history.OutcomeOK, Session: p.session})
 	return p
 }
 
@@ -136,14 +136,14 @@ func (p *person) beat() {
 	sending := p.at
 	p.pass(time.Millisecond)
 	p.record(history.Sent{
-		Client: p.name, Session: p.session, Incarnation: 1, What: history.BeatHeartbeat, Sending: sending, TTL: ttl, Grace: grace,
+		Client: p.name, Session: p.session, What: history.BeatHeartbeat, Sending: sending, TTL: ttl, Grace: grace,
 	})
 }
 
 // request fills in the session's fields of a mutating request.
 func (p *person) request(c history.Command) history.Command {
 	p.sequence++
-	c.Session, c.Incarnation, c.Sequence, c.AckedThrough = p.session, 1, p.sequence, p.sequence-1
+	c.Session, c.Sequence, c.AckedThrough = p.session, p.sequence, p.sequence-1
 	return c
 }
 

@@ -168,12 +168,6 @@ func (t *times) change(l history.Line, e history.Entry, c history.Change) {
 		h.expired, h.at = l.Seq, l.At
 		t.alive[c.Session] = h
 		t.neverEarly(c.Session, h)
-	case history.ChangeTTLChanged:
-		// The client already used a shorter TTL by itself, and no longer relies on the longer one.
-		if h := t.alive[c.Session]; h.ttl > c.TTL {
-			h.ttl = c.TTL
-			t.alive[c.Session] = h
-		}
 	case history.ChangeQueued:
 		if c.Until != 0 {
 			t.waits[c.Waiter] = deadline{l.Seq, c.Until}

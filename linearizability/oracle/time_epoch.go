@@ -10,8 +10,8 @@ import (
 // backup, so it has to keep the grant for as long. Simulated restores lose no entry, and would otherwise never need that time.
 type promises struct {
 	now time.Duration
-	// asked has the TTL with which each session was opened, and ttls its current one.
-	asked, ttls map[uint64]time.Duration
+	// ttls has the TTL of each session.
+	ttls map[uint64]time.Duration
 	// holders has the session or lease of each grant, by token. longest has the longest hold of each lease.
 	holders map[uint64]uint64
 	longest map[uint64]time.Duration
@@ -19,22 +19,19 @@ type promises struct {
 
 func newPromises() *promises {
 	return &promises{
-		asked: map[uint64]time.Duration{}, ttls: map[uint64]time.Duration{}, holders: map[uint64]uint64{}, longest: map[uint64]time.Duration{},
+		ttls: map[uint64]time.Duration{}, holders: map[uint64]uint64{}, longest: map[uint64]time.Duration{},
 	}
 }
 
 func (p *promises) entry(e history.Entry) {
 	p.now = max(p.now, e.Time)
 	for _, r := range e.Results {
-		if r.Kind == history.ResultOpened && p.asked[r.Session] == 0 {
-			p.asked[r.Session] = r.TTL
+		if r.Kind == history.ResultOpened {
 			p.ttls[r.Session] = r.TTL
 		}
 	}
 	for _, c := range e.Changes {
 		switch c.Kind { //nolint:exhaustive // the other changes promise nothing
-		case history.ChangeTTLChanged:
-			p.ttls[c.Session] = c.TTL
 		case history.ChangeGranted, history.ChangeExtended, history.ChangeConverted:
 			delete(p.holders, c.Previous)
 			p.holders[c.Token] = c.Session
@@ -45,11 +42,8 @@ func (p *promises) entry(e history.Entry) {
 	}
 }
 
-// epoch gives each session its longest TTL. It returns the log time before which no hold may end, by token.
+// epoch returns the log time before which no hold may end, by token.
 func (p *promises) epoch(e history.Epoch) map[uint64]time.Duration {
-	for session, asked := range p.asked {
-		p.ttls[session] = max(p.ttls[session], e.LongestTTL(asked))
-	}
 	kept := map[uint64]time.Duration{}
 	for token, holder := range p.holders {
 		if ttl, isSession := p.ttls[holder]; isSession {

@@ -69,10 +69,6 @@ func (s *silences) line(l history.Line) {
 		if e.Over && !e.Deposes {
 			s.recovered(l.Seq, e.Name, e.To)
 		}
-	case history.Request:
-		if x := s.sessions[e.Command.Session]; x != nil {
-			x.restart(l.Seq) // a new process tries to take the session over
-		}
 	case history.Entry:
 		s.entry(l, e)
 	}
@@ -176,11 +172,7 @@ func (s *silences) entry(l history.Line, e history.Entry) {
 			s.grants[c.Session]++
 		case history.ChangeGrantEnded:
 			s.grants[c.Session]--
-		case history.ChangeTTLChanged:
-			if x := s.sessions[c.Session]; x != nil && x.ttl != 0 {
-				x.ttl = max(x.ttl, c.TTL) // its client may never have learned of it
-			}
-		case history.ChangeSessionTakenOver, history.ChangeSessionAlive:
+		case history.ChangeSessionAlive:
 			if x := s.sessions[c.Session]; x != nil {
 				x.restart(l.Seq)
 			}

@@ -59,8 +59,6 @@ type grantID struct {
 // was weaker in between, because of a conversion that had no effect.
 type Valid struct {
 	grantID
-	// origin is the grant's first token, before any conversion.
-	origin      uint64
 	cluster     string
 	Client      string
 	Mode        history.Mode
@@ -101,7 +99,7 @@ func Validities(log *history.Log) []*Valid {
 		mode   history.Mode
 	}
 	known := map[key]*Valid{}
-	origins, lost := map[pathToken]uint64{}, lostGrantsOf(log)
+	lost := lostGrantsOf(log)
 	var all []*Valid
 	broken, keys := map[grantID]bool{}, keysOf(log)
 	note := func(seq uint64, cluster, client string, p grantID, mode history.Mode) {
@@ -122,11 +120,8 @@ func Validities(log *history.Log) []*Valid {
 		switch e := l.Event.(type) {
 		case history.Entry:
 			for _, c := range e.Changes {
-				switch {
-				case c.Kind == history.ChangeGrantEnded && c.Reason == history.EndBroken:
+				if c.Kind == history.ChangeGrantEnded && c.Reason == history.EndBroken {
 					broken[grantID{c.Session, c.Owner, c.Token, c.Path}] = true
-				case c.Kind == history.ChangeConverted:
-					origins[pathToken{c.Path, c.Token}] = cmp.Or(origins[pathToken{c.Path, c.Previous}], c.Previous)
 				}
 			}
 		case history.Valid:
@@ -138,9 +133,6 @@ func Validities(log *history.Log) []*Valid {
 				note(l.Seq, l.Cluster, e.Client, grantID{e.Session, e.Owner, e.Token, e.Path}, e.Mode)
 			}
 		}
-	}
-	for _, b := range all {
-		b.origin = cmp.Or(origins[pathToken{b.Path, b.Token}], b.Token)
 	}
 	slices.SortStableFunc(all, func(a, b *Valid) int {
 		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.First, b.First))
@@ -169,9 +161,8 @@ func overlaps(log *history.Log, v *Judgement) []overlap {
 		open = slices.DeleteFunc(open, func(o member) bool { return o.part != b.part || o.Last < b.First })
 		v.checked()
 		for _, o := range open {
-			// An owner's grants do not conflict with each other, nor with those of a process that
-			// has taken over its session.
-			one := o.Session == b.Session && o.Owner == b.Owner && (o.origin == b.origin || o.Client == b.Client || o.Path != b.Path)
+			// An owner's grants do not conflict with each other, even if several processes share a lease.
+			one := o.Session == b.Session && o.Owner == b.Owner && (o.Token == b.Token || o.Client == b.Client || o.Path != b.Path)
 			if (!one || o.cluster != b.cluster) && o.holding().excludes(b.holding()) {
 				found = append(found, overlap{o.Valid, b.Valid, b.First, min(o.Last, b.Last)})
 			}

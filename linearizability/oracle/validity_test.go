@@ -41,8 +41,8 @@ func TestValidityCatches(t *testing.T) {
 		}, "both consider it valid"},
 		"two processes of one session": {func(r *run, a, _ *person) {
 			g := a.acquire(1, "/p", history.Exclusive)
-			heir := &person{run: r, name: "c9", session: a.session}
-			heir.valid(history.Grant{Path: "/p", Owner: 1, Mode: history.Exclusive, Token: 50}, true)
+			other := &person{run: r, name: "c9", session: a.session}
+			other.valid(history.Grant{Path: "/p", Owner: 1, Mode: history.Exclusive, Token: 50}, true)
 			a.valid(g, true)
 		}, "both consider it valid"},
 		"one who considers valid after the end": {func(r *run, a, _ *person) {
@@ -73,20 +73,4 @@ func TestValiditiesBeyondTheBoundOfClocksAreOnlyCounted(t *testing.T) {
 	a.valid(g, true)
 	require.Equal(t, 1, oracle.Overlaps(&r.log))
 	require.Zero(t, oracle.Validity.Check(&r.log).Broken)
-}
-
-// A process converts a grant without learning the result. For the process that takes over the
-// session, it is still the same grant.
-func TestHeirsValidInWhatWasConverted(t *testing.T) {
-	r := newRun(t)
-	a := r.join("c1")
-	g := a.acquire(1, "/p", history.Shared)
-	more := a.request(history.Command{Kind: history.CommandConvert, Owner: 1, Path: "/p", Token: g.Token, Mode: history.Exclusive})
-	a.ask(more)
-	now := a.commit(more)[0].Grant
-	require.NotEqual(t, g.Token, now.Token)
-	heir := &person{run: r, name: "c9", session: a.session}
-	heir.valid(now, true)
-	a.valid(g, true)
-	r.keeps(oracle.Validity)
 }

@@ -120,11 +120,10 @@ type callName struct {
 	call   uint64
 }
 
-// requestName identifies a request in the log: by session and sequence, or by session and nonce for
-// a take-over. Opening a session has neither. All requests about a lease are named by the hash of its secret.
+// requestName identifies a request in the log by session and sequence. Opening a session has
+// neither. All requests about a lease are named by the hash of its secret.
 type requestName struct {
 	session, number uint64
-	kind            history.CommandKind
 	secret          string
 }
 
@@ -132,11 +131,7 @@ func nameOf(c *history.Command) requestName {
 	if ofLease(c) {
 		return requestName{secret: c.SecretHash}
 	}
-	n := requestName{session: c.Session, number: c.Sequence}
-	if c.Kind == history.CommandTakeOver {
-		n.number, n.kind = c.Nonce, c.Kind
-	}
-	return n
+	return requestName{session: c.Session, number: c.Sequence}
 }
 
 // asked is a request as its client sent it.
@@ -172,10 +167,10 @@ type entryAt struct {
 	index uint64
 }
 
-// fate has the events at which a session was opened, ended, was taken over, or was left.
+// fate has the events at which a session was opened and ended.
 type fate struct {
-	opened, over, superseded, left uint64
-	principal                      string
+	opened, over uint64
+	principal    string
 }
 
 func newWitness(log *history.Log) *witness {
@@ -301,10 +296,6 @@ func (w *witness) changed(l history.Line, changes []history.Change) {
 			}
 		case history.ChangeSessionExpired, history.ChangeSessionEnded:
 			f.over = l.Seq
-		case history.ChangeSessionTakenOver:
-			f.superseded = l.Seq
-		case history.ChangeSessionLeft:
-			f.left = l.Seq
 		case history.ChangeGranted:
 			w.stands(l, c, &tallies{acquired: 1})
 		case history.ChangeConverted:

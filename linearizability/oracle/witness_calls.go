@@ -285,7 +285,7 @@ func (w *witness) gotOne(l history.Line, asked uint64, c history.Call, e history
 
 // releasedByAll checks that a client frees a lock only when its callers have released all of their acquisitions.
 func (w *witness) releasedByAll(l history.Line, g *grantHistory) {
-	if g.reason != history.EndReleased || g.revoked || made(w.fates, g.change.Session).superseded != 0 {
+	if g.reason != history.EndReleased || g.revoked {
 		return
 	}
 	w.checked()

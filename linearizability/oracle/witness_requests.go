@@ -46,8 +46,6 @@ func (a *asked) asks(c *history.Command) bool {
 		sent := a.command
 		sent.Cluster = c.Cluster // the node adds it
 		return sent == *c
-	case history.CommandTakeOver:
-		return a.command.Kind == c.Kind // the nonce identifies it
 	case history.CommandOpenSession:
 		return a.command.Kind == c.Kind && a.command.TTL == c.TTL && a.command.Grace == c.Grace && a.command.Label == c.Label
 	case history.CommandAcquireLease, history.CommandExtendLease, history.CommandReleaseLease:
@@ -64,7 +62,7 @@ func (w *witness) executed(l history.Line, index uint64, c *history.Command, r h
 		w.keysExecuted(&execution{seq: l.Seq, index: index, command: *c, result: r})
 		return
 	}
-	if c.Sequence == 0 && c.Kind != history.CommandTakeOver && c.Kind != history.CommandOpenSession && !ofLease(c) {
+	if c.Sequence == 0 && c.Kind != history.CommandOpenSession && !ofLease(c) {
 		return // the service's own commands
 	}
 	n := nameOf(c)
@@ -119,7 +117,7 @@ func (w *witness) answer(l history.Line, e history.Answer) {
 		// A node refuses this by the rights that it knows, without the log.
 		a.decided = true
 		w.negative(l, e.Client, a, e.Result)
-	case (ofLease(&a.command) || a.command.Kind == history.CommandTakeOver) && e.Result.Reason == history.ReasonForbidden &&
+	case ofLease(&a.command) && e.Result.Reason == history.ReasonForbidden &&
 		e.Result.Limit == "": // the leader keeps principals without any right out of the log
 		a.decided = true
 		w.checked()
@@ -165,11 +163,11 @@ func (w *witness) shownTo(client string, told, decided history.Result, seq uint6
 	return decided
 }
 
-// follows reports whether a client may be told this when the log decided that. Opening and taking
-// over also bind the session, so their answers state the position from which the client receives
+// follows reports whether a client may be told this when the log decided that. Opening a session
+// also binds it, so the response states the position from which the client receives
 // events. The log may have advanced in the meantime.
 func follows(told, decided history.Result) bool {
-	if decided.Kind == history.ResultOpened || decided.Kind == history.ResultTakenOver {
+	if decided.Kind == history.ResultOpened {
 		if told.Position.Compare(decided.Position) < 0 {
 			return false
 		}
@@ -203,8 +201,6 @@ func (w *witness) negative(l history.Line, client string, a *asked, r history.Re
 	case history.ReasonSessionUnknown, history.ReasonSessionExpired:
 		truly = f.over != 0 || f.opened < w.renewed ||
 			f.principal != w.aclHistory.principals[client] && !w.aclHistory.always(client, "/", known, l.Seq)
-	case history.ReasonSessionSuperseded:
-		truly = f.superseded != 0 || f.left != 0
 	case history.ReasonForbidden:
 		truly = !w.aclHistory.meets(client, a.command.Path, known, l.Seq)
 	}

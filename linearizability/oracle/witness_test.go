@@ -272,10 +272,10 @@ func TestWitnessHoldsStaleReadsToTheirBound(t *testing.T) {
 func TestWitnessTellsRefusedSessionsFromLivingOnes(t *testing.T) {
 	r := ordinary(t)
 	p := person{run: r, name: "c2", calls: 50}
-	call := p.ask(history.Command{Kind: history.CommandBindSession, Session: 1, Incarnation: 1})
+	call := p.ask(history.Command{Kind: history.CommandBindSession, Session: 1})
 	p.told(call, history.Result{Kind: history.ResultRefused, Reason: history.ReasonSessionExpired})
 	r.keeps(oracle.Witness)
-	call = p.ask(history.Command{Kind: history.CommandBindSession, Session: 2, Incarnation: 1})
+	call = p.ask(history.Command{Kind: history.CommandBindSession, Session: 2})
 	p.told(call, history.Result{Kind: history.ResultRefused, Reason: history.ReasonSessionUnknown})
 	r.breaks(oracle.Witness, "although the log says otherwise")
 }

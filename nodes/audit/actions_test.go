@@ -13,9 +13,9 @@ import (
 func TestEveryEventIsRecordedOrLeftOut(t *testing.T) {
 	// These do not change who holds a lock or has a session.
 	leftOut := []engine.EventKind{
-		0, engine.EventLeadershipBegan, engine.EventSessionLeft, engine.EventSessionJeopardy, engine.EventSessionAlive,
+		0, engine.EventLeadershipBegan, engine.EventSessionJeopardy, engine.EventSessionAlive,
 		engine.EventSessionGone, engine.EventQueued, engine.EventReentered, engine.EventLeftOnce, engine.EventWaitEnded,
-		engine.EventClosed, engine.EventReopened, engine.EventTTLChanged, engine.EventExtended,
+		engine.EventClosed, engine.EventReopened, engine.EventExtended,
 	}
 	for number, name := range lockstepv1.EventKind_name {
 		kind := engine.EventKind(number)

@@ -128,8 +128,6 @@ func actionOf(k engine.EventKind, of *engine.Client) Action {
 		return RoutesSet
 	case engine.EventSessionOpened:
 		return SessionOpened
-	case engine.EventSessionTakenOver:
-		return SessionTakenOver
 	case engine.EventSessionExpired:
 		return SessionExpired
 	case engine.EventSessionEnded:

@@ -68,7 +68,7 @@ func (s *server) open(principal, label string) engine.SessionID {
 
 func (s *server) of(session engine.SessionID) engine.Request {
 	s.sequence++
-	return engine.Request{Session: session, Incarnation: 1, Sequence: s.sequence, AckedThrough: s.sequence - 1}
+	return engine.Request{Session: session, Sequence: s.sequence, AckedThrough: s.sequence - 1}
 }
 
 func (s *server) acquire(session engine.SessionID, path string, mode engine.Mode) engine.Token {
@@ -166,7 +166,7 @@ func TestEveryActionHasItsLine(t *testing.T) {
 	s.apply(&engine.Acquire{Request: s.of(ci), Owner: 99, Path: "/kept", Mode: engine.Exclusive, Persistent: true})
 	s.apply(&engine.Acquire{Request: s.of(ci), Owner: 98, Path: "/held", Mode: engine.Exclusive, Hold: time.Millisecond})
 	s.acquire(ci, "/lost", engine.Exclusive)
-	s.apply(&engine.TakeOver{Session: ops, SecretHash: [32]byte{2, 1}, Principal: "alice", Nonce: 1})
+	s.apply(&engine.Tick{Term: 3})
 	s.apply(&engine.ExpireSession{Term: 3, Session: ci})
 	s.apply(&engine.Tick{Term: 3})
 	s.apply(&engine.EndSession{Request: s.of(s.open("ci", "a program"))})
@@ -245,7 +245,7 @@ func TestReplayedEntriesAreRecordedOnce(t *testing.T) {
 // The directory of a node that joins a restored cluster is older than the epoch.
 func TestJoiningNodeRecordsTheEpochOfTheCluster(t *testing.T) {
 	e := engine.New(engine.DefaultConfig(1))
-	view, err := e.Renew(7, engine.Promises{})
+	view, err := e.Renew(7, 0 /* keepLeases */)
 	require.NoError(t, err)
 	var snapshot bytes.Buffer
 	require.NoError(t, view.WriteSnapshot(&snapshot))
@@ -274,7 +274,7 @@ func TestRestoreThatKeepsTheLogLeavesNoGap(t *testing.T) {
 	old.acquire(session, "/a", engine.Exclusive)
 	var snapshot bytes.Buffer
 	old.replica.Locked(func(e *engine.Engine) {
-		view, err := e.Renew(7, engine.Promises{})
+		view, err := e.Renew(7, 0 /* keepLeases */)
 		require.NoError(t, err)
 		require.NoError(t, view.WriteSnapshot(&snapshot))
 	})

@@ -50,11 +50,10 @@ const (
 	RightsSet Action = "rights-set"
 	// RoutesSet: Path ("/" or a namespace), Reason (what is new in the table of a federation).
 	RoutesSet Action = "routes-set"
-	// SessionOpened, SessionTakenOver, SessionEnded and SessionExpired have no other fields.
-	SessionOpened    Action = "session-opened"
-	SessionTakenOver Action = "session-taken-over"
-	SessionEnded     Action = "session-ended"
-	SessionExpired   Action = "session-expired"
+	// SessionOpened, SessionEnded and SessionExpired have no other fields.
+	SessionOpened  Action = "session-opened"
+	SessionEnded   Action = "session-ended"
+	SessionExpired Action = "session-expired"
 	// LeaseQueued: Path, Mode. A lease began with a wait. Its grant follows from the request of another client, so only this
 	// record can have its Relay.
 	LeaseQueued Action = "lease-queued"
@@ -77,7 +76,7 @@ const (
 func Actions() []Action {
 	return []Action{
 		Granted, Converted, Released, Expired, Revoking, Revoked, Broken, KeyDropped, LeftLocked, ValueSet, ValueCleared, PolicySet, RightsSet,
-		SessionOpened, SessionTakenOver, SessionEnded, SessionExpired, LeaseQueued, MembersChanged, BackupSent, Refused, ConnectionRefused,
+		SessionOpened, SessionEnded, SessionExpired, LeaseQueued, MembersChanged, BackupSent, Refused, ConnectionRefused,
 		RoutesSet,
 	}
 }

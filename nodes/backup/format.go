@@ -19,7 +19,7 @@ import (
 
 // A backup file has this format:
 //
-//	LOCKSTEP BACKUP 3       magic and format version, in a line of text
+//	LOCKSTEP BACKUP 4       magic and format version, in a line of text
 //	{"cluster":"orders",…}  the Header as JSON, in a line of text
 //	state                   as raftwire.WriteImage writes it, compressed
 //	sum                     SHA-256 of everything before it, 32 bytes
@@ -28,7 +28,7 @@ import (
 // fields of the header.
 const (
 	magic   = "LOCKSTEP BACKUP "
-	version = 3
+	version = 4
 	// maxLine bounds the length of both lines.
 	maxLine = 1 << 20
 )
@@ -62,8 +62,6 @@ type Header struct {
 	// contains everything that the cluster had acknowledged when the backup began.
 	Offline bool     `json:"offline,omitempty"`
 	Members []Member `json:"members"`
-	// Lengthening is the factor by which Node could lengthen TTLs, or 0 if that is unknown.
-	Lengthening int `json:"lengthening,omitempty"`
 	// These count the contents of the state.
 	Sessions uint64 `json:"sessions"`
 	Leases   uint64 `json:"leases,omitempty"`

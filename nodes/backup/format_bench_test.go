@@ -31,7 +31,7 @@ func million(b *testing.B) *engine.Engine {
 		s := i % len(sequence)
 		sequence[s]++
 		commands = append(commands, &engine.Acquire{
-			Request: engine.Request{Session: engine.SessionID(s + 1), Incarnation: 1, Sequence: sequence[s], AckedThrough: sequence[s] - 1},
+			Request: engine.Request{Session: engine.SessionID(s + 1), Sequence: sequence[s], AckedThrough: sequence[s] - 1},
 			Owner:   1, Path: fmt.Sprintf("/many/%d/%07d", s, i), Mode: engine.Exclusive,
 		})
 		if len(commands) == 500 {

@@ -21,7 +21,7 @@ func small(tb testing.TB) ([]byte, Header) {
 	e := engine.New(engine.DefaultConfig(1))
 	e.Apply(engine.Entry{Index: 5, Term: 2, Batch: engine.Batch{Time: 7, Commands: []engine.Command{
 		&engine.OpenSession{SecretHash: [32]byte{1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: "p"},
-		&engine.Acquire{Request: engine.Request{Session: 1, Incarnation: 1, Sequence: 1}, Owner: 1, Path: "/a", Mode: engine.Exclusive},
+		&engine.Acquire{Request: engine.Request{Session: 1, Sequence: 1}, Owner: 1, Path: "/a", Mode: engine.Exclusive},
 	}}})
 	h := Header{
 		Cluster: "orders", ClusterID: "id", Index: 5, Term: 2, Saved: time.Unix(1_700_000_000, 0).UTC(),
@@ -92,8 +92,8 @@ func TestFileWithAWrongByteIsRefused(t *testing.T) {
 func TestForeignAndNewerFilesSaySo(t *testing.T) {
 	data, _ := small(t)
 	requireDamaged(t, []byte("#!/bin/sh\necho hello\n"), "a script", 0, ErrForeign)
-	requireDamaged(t, bytes.Replace(data, []byte("BACKUP 3"), []byte("BACKUP 4"), 1), "format", 4, ErrVersion)
-	_, _, err := Read(bytes.NewReader(bytes.Replace(data, []byte("BACKUP 3"), []byte("BACKUP 4"), 1)))
+	requireDamaged(t, bytes.Replace(data, []byte("BACKUP 4"), []byte("BACKUP 5"), 1), "format", 4, ErrVersion)
+	_, _, err := Read(bytes.NewReader(bytes.Replace(data, []byte("BACKUP 4"), []byte("BACKUP 5"), 1)))
 	require.ErrorContains(t, err, "lockstepd 1")
 
 	// A later version may write a state that this one does not know, in the same format.
@@ -106,7 +106,7 @@ func TestForeignAndNewerFilesSaySo(t *testing.T) {
 
 func TestPreReleaseBackupsAreRefused(t *testing.T) {
 	data, _ := small(t)
-	old := bytes.Replace(data, []byte("BACKUP 3"), []byte("BACKUP 1"), 1)
+	old := bytes.Replace(data, []byte("BACKUP 4"), []byte("BACKUP 3"), 1)
 	requireDamaged(t, old, "format", 1, ErrVersion)
 	_, err := Check(bytes.NewReader(old))
 	require.ErrorContains(t, err, "restore it with that build")

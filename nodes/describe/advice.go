@@ -70,8 +70,6 @@ func (h *holder) remedy() (does string, now bool) {
 		return "in an emergency: end the grant at once; then only fencing protects your data", true
 	case k == timedLease:
 		return "refuse further extensions, so that the " + h.noun() + " ends " + h.end(), false
-	case k == left:
-		return "free it, if the pipeline that took it has ended", true
 	case k == live:
 		return "ask " + h.who(h.grant.GetSession()) + " to release it", false
 	default:

@@ -42,7 +42,6 @@ var situations = []situation{
 	{name: "silent", session: `heard_ns: 8s`},
 	{name: "silent, read from a follower", session: `silence_ns: 5s state: SESSION_STATE_KIND_JEOPARDY`},
 	{name: "disconnected", session: `heard_ns: 2s`},
-	{name: "left", session: `heard_ns: 4s left: true`},
 	{name: "expired", session: `state: SESSION_STATE_KIND_EXPIRED`},
 	{name: "asked", session: connected, grant: `revocation: 3`},
 	{name: "timed hold with a lock delay", session: connected, grant: timed, details: engine.GrantDetails{LockDelay: time.Minute}},
@@ -65,7 +64,6 @@ var situations = []situation{
 	},
 	{name: "equal labels, several holders", explanation: `sessions {session: 6 label: "ci-7"} lock {waiters: 3 holders {}}`},
 	{name: "own overdue grant", grant: `session: 6 until_ns: 99s`, session: `session: 6`},
-	{name: "takeover wait", blocker: `takeover_wait_ns: 104s`},
 	{
 		name: "lock delay", blocker: `lock_delay {mode: MODE_SHARED token: 4 until_ns: 103s}`,
 		explanation: `lock {lock_delays {mode: MODE_SHARED token: 4 until_ns: 103s}}`,

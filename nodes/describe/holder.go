@@ -20,8 +20,6 @@ const (
 	silent
 	// disconnected is a session that has just lost its connection.
 	disconnected
-	// left is a session without a process, between two steps of a pipeline.
-	left
 	// ended is a session whose grants are being freed.
 	ended
 	// leftBehind is a persistent grant whose session is gone.
@@ -56,8 +54,6 @@ func (h *holder) kind() kind {
 		return endlessLease
 	case s.GetState() == lockstepv1.SessionStateKind_SESSION_STATE_KIND_EXPIRED:
 		return ended
-	case s.GetLeft():
-		return left
 	case s.GetState() == lockstepv1.SessionStateKind_SESSION_STATE_KIND_JEOPARDY, h.silence() > time.Duration(s.GetTtlNs())/2:
 		return silent
 	case seesAddress && s.GetHeardNs() > 0 && s.GetAddress() == "":
@@ -171,8 +167,6 @@ func (h *holder) signsOfLife() (s string) {
 		s = heard + ": it has died, hangs, or has lost the network. Unless it comes back, " + then
 	case disconnected:
 		s = heard + ", and it has no connection now: it has probably died. Unless it comes back, " + then
-	case left:
-		s = "It is kept for the next step of a pipeline, without a process. Unless it is renewed, " + then
 	case ended:
 		s = "Its session has ended, and the lock is being freed."
 		if h.stays() {

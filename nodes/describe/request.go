@@ -51,12 +51,7 @@ func (d *describer) because(w *lockstepv1.Waiter, b *lockstepv1.InTheWay) string
 	if h.grant.GetSession() == w.GetSession() && h.grant.GetOwner() == w.GetOwner() {
 		return s + ": this is its own grant, which must end before it can get another"
 	}
-	s += phrase.If(h.WaitsFor != "", "; its holder "+h.waits())
-	if b.GetTakeoverWaitNs() != 0 {
-		s += "; another process has taken over the session, and its locks stay held until the old process is certain to have stopped, " +
-			d.until(b.GetTakeoverWaitNs())
-	}
-	return s
+	return s + phrase.If(h.WaitsFor != "", "; its holder "+h.waits())
 }
 
 // remarks continues held with the end of the grant, and with what delays that end.
@@ -68,8 +63,6 @@ func (h *holder) remarks() string {
 		return "; the " + h.leaseEnds()
 	case leftBehind:
 		s += phrase.If(!h.timed(), ": an operator must clear it")
-	case left:
-		s += "; it is kept for the next step of a pipeline"
 	case silent:
 		s += "; the session is silent, and expires " + h.expiry()
 	case ended:

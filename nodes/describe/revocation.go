@@ -14,8 +14,6 @@ func (h *holder) ifAsked() (s string) {
 			"so nobody else gets the lock while it may still act."
 	case silent, disconnected:
 		s = who + " is told to stop if it comes back. Otherwise the lock is freed " + h.expiry() + "."
-	case left:
-		s = "No process can answer now. The pipeline loses the lock at its next step. Otherwise the lock is freed " + h.expiry() + "."
 	case timedLease:
 		if h.Final {
 			return ""
@@ -38,8 +36,6 @@ func (h *holder) ifTaken() string {
 		risk = "It may go on working until it learns of that."
 	case silent, disconnected:
 		risk = "If it is still running, it may go on working until it reaches the service or its session runs out."
-	case left:
-		risk = "A step of the pipeline that is running now is not told, and goes on working."
 	case timedLease:
 		risk = "It is not told, and may go on working until it tries to extend the " + h.noun() + ", which would have ended " + h.end() + "."
 	case endlessLease:

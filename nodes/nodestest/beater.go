@@ -16,11 +16,11 @@ func NewBeater(tb testing.TB, conn transport.Conn) *Beater {
 	return &Beater{newCaller(tb, conn, transport.PurposeHeartbeat)}
 }
 
-// Heartbeats returns a request with one heartbeat for each session, with incarnation 1.
+// Heartbeats returns a request with one heartbeat for each session.
 func Heartbeats(id uint64, sessions ...uint64) *lockstepv1.ClientFrame {
 	bundle := new(lockstepv1.SendHeartbeats)
 	for _, session := range sessions {
-		bundle.Heartbeats = append(bundle.Heartbeats, &lockstepv1.Heartbeat{Session: session, Incarnation: 1})
+		bundle.Heartbeats = append(bundle.Heartbeats, &lockstepv1.Heartbeat{Session: session})
 	}
 	return &lockstepv1.ClientFrame{Id: id, Body: &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: bundle}}
 }

@@ -45,7 +45,7 @@ func (r *Random) Begin(session uint64) { r.session, r.last = session, 0 }
 // Header returns the header of the session's next request.
 func (r *Random) Header() *lockstepv1.RequestHeader {
 	r.last++
-	return &lockstepv1.RequestHeader{Session: r.session, Incarnation: 1, Sequence: r.last, AcknowledgedThrough: r.last - 1}
+	return &lockstepv1.RequestHeader{Session: r.session, Sequence: r.last, AcknowledgedThrough: r.last - 1}
 }
 
 // Noticed is how many numbers a Random remembers.
@@ -65,7 +65,7 @@ func (r *Random) Request() *lockstepv1.ClientFrame {
 	switch {
 	case r.IntN(3) == 0:
 		kind = body.ByName("acquire")
-	case r.IntN(20) > 0 && slices.Contains(ending, kind.Name()):
+	case r.IntN(20) > 0 && kind.Name() == "end_session": // rarely, because the client then needs another session
 		kind = body.ByName("release")
 	}
 	r.odd, r.counting = r.IntN(4) == 0, r.IntN(6) == 0
@@ -93,13 +93,9 @@ func (r *Random) keyChange() *lockstepv1.KeyChange {
 	return k
 }
 
-// ending names the requests after which a client needs another session. They are drawn rarely.
-var ending = []protoreflect.Name{"take_over_session", "leave_session", "end_session"}
-
 // Ended reports whether an answer says that the client needs another session.
 func (r *Random) Ended(reason lockstepv1.Reason) bool {
-	return reason == lockstepv1.Reason_REASON_SESSION_SUPERSEDED || reason == lockstepv1.Reason_REASON_SESSION_UNKNOWN ||
-		reason == lockstepv1.Reason_REASON_SESSION_EXPIRED
+	return reason == lockstepv1.Reason_REASON_SESSION_UNKNOWN || reason == lockstepv1.Reason_REASON_SESSION_EXPIRED
 }
 
 // Fill sets the fields of any message.
@@ -229,8 +225,6 @@ func (r *Random) number(name string, odd bool) uint64 {
 			return uint64(1 + r.IntN(6)) // somebody else's
 		}
 		return r.session
-	case "incarnation":
-		return 1
 	case "sequence":
 		r.last++
 		return r.last

@@ -63,7 +63,7 @@ func (b *bed) open(principal, label string) {
 
 func (b *bed) header(id engine.SessionID) engine.Request {
 	s, _ := b.Session(id)
-	return engine.Request{Session: id, Incarnation: 1, Sequence: s.LastSequence + 1, AckedThrough: s.LastSequence}
+	return engine.Request{Session: id, Sequence: s.LastSequence + 1, AckedThrough: s.LastSequence}
 }
 
 func (b *bed) searcher(principal string) *Searcher {
@@ -213,9 +213,9 @@ func TestProp_SessionSearchEqualsSortingTheListing(t *testing.T) {
 func TestWhatIsAboutToEnd(t *testing.T) {
 	silent := engine.SessionInfo{State: engine.SessionJeopardy, TTL: time.Hour}
 	require.True(t, ending(&silent, 30*time.Minute))
-	silent.Left = true
-	require.False(t, ending(&silent, 2*time.Minute))
-	require.True(t, ending(&silent, time.Minute))
+	lease := engine.SessionInfo{State: engine.SessionAlive, Lease: true, TTL: time.Hour}
+	require.False(t, ending(&lease, 2*time.Minute))
+	require.True(t, ending(&lease, time.Minute))
 	require.False(t, ending(&engine.SessionInfo{State: engine.SessionAlive, Lease: true}, forever))
 }
 

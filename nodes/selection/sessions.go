@@ -61,7 +61,7 @@ func (s *Searcher) Ending(info *engine.SessionInfo) bool {
 }
 
 func ending(info *engine.SessionInfo, remaining time.Duration) bool {
-	if info.Lease || info.Left { // nobody is expected to send heartbeats
+	if info.Lease {
 		return remaining <= min(info.TTL/4, endingWithin)
 	}
 	return info.State != engine.SessionAlive

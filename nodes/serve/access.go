@@ -178,15 +178,10 @@ func (q *request) mayAffectOthers() bool {
 	return list != nil && len(list.Rules) > 0 || q.operator()
 }
 
-// usesOwnSecret reports whether the command concerns a session or a lease from the time when its principal had rights.
+// usesOwnSecret reports whether the command concerns a lease from the time when its principal had rights.
 func (q *request) usesOwnSecret() (uses bool) {
 	q.server.replica.Read(func(e *engine.Engine) {
-		if c, is := q.command.(*engine.TakeOver); is {
-			s, found := e.Session(c.Session)
-			uses = found && s.Principal == c.Principal && s.SecretHash == c.SecretHash
-		} else {
-			uses = e.HasLease(q.Principal(), q.leaseHash())
-		}
+		uses = e.HasLease(q.Principal(), q.leaseHash())
 	})
 	return uses
 }

@@ -106,7 +106,7 @@ func (s *Server) backup(w io.Writer, client *transport.Peer) (backup.Header, err
 	view := s.replica.View()
 	h := backup.Header{
 		Cluster: s.id.Cluster, ClusterID: s.cluster.ClusterID(), Index: view.Index(), Term: view.Term(),
-		Saved: s.clocks.Wall().UTC().Truncate(time.Second), Node: s.id.Node, Version: s.id.Version, Lengthening: s.tracker.Lengthening(),
+		Saved: s.clocks.Wall().UTC().Truncate(time.Second), Node: s.id.Node, Version: s.id.Version,
 	}
 	for _, m := range s.cluster.Members() {
 		h.Members = append(h.Members, backup.Member{Node: m.GetNode(), Address: m.GetAddress(), Voter: m.GetVoter()})

@@ -56,11 +56,11 @@ func (q *request) tryBind() (refused *engine.Refused) {
 		bound := &lockstepv1.SessionBound{TtlNs: int64(info.TTL), GraceNs: int64(info.Grace), Position: wire.Position(after(e.Index()))}
 		answer := &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: bound}}
 		if b.GetWithoutEvents() {
-			q.conn.bind(e, q.leadership, info.ID, info.Incarnation)
+			q.conn.bind(e, q.leadership, info.ID)
 			q.reply(answer)
 			return
 		}
-		q.bind(e, info.ID, info.Incarnation, answer)
+		q.bind(e, info.ID, answer)
 	})
 	return refused
 }
@@ -79,34 +79,26 @@ func (q *request) mayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSe
 		return &engine.Refused{
 			Reason: engine.ReasonSessionExpired, Detail: "the session has ended, and its locks are being released; open a new one",
 		}
-	case b.GetIncarnation() < s.Incarnation:
-		return &engine.Refused{
-			Reason: engine.ReasonSessionSuperseded, Detail: "another process has taken the session over",
-		}
-	case b.GetIncarnation() > s.Incarnation:
-		return &engine.Refused{
-			Reason: engine.ReasonInvalid, Detail: "the session has no such incarnation yet",
-		}
 	default:
 		return nil
 	}
 }
 
-// bindAndReply binds a session that was opened or taken over, and replies with the result. It sets at, which is the result's
-// position, to where the session's events begin. That may be later than the entry that decided the request.
-func (q *request) bindAndReply(id engine.SessionID, incarnation uint32, result engine.Result, at *engine.Position) {
+// bindAndReply binds a newly opened session and sends the response. Its position is where the
+// session's events begin, which may be later than the entry that opened it.
+func (q *request) bindAndReply(opened engine.Opened) {
 	q.server.replica.Locked(func(e *engine.Engine) {
-		*at = after(e.Index())
-		q.bind(e, id, incarnation, wire.Answer(result))
+		opened.Position = after(e.Index())
+		q.bind(e, opened.Session, wire.Answer(&opened))
 	})
 }
 
 // bind records that the connection may act for a session, and sends the answer, which the session's events then follow. No
 // entry may be applied meanwhile.
-func (q *request) bind(e *engine.Engine, id engine.SessionID, incarnation uint32, answer *lockstepv1.NodeFrame) {
-	q.conn.bind(e, q.leadership, id, incarnation)
-	if info, _ := e.Session(id); info.Incarnation == incarnation { // otherwise it is gone, or was taken over since
-		q.server.pushes.add(id, incarnation, q.Caller)
+func (q *request) bind(e *engine.Engine, id engine.SessionID, answer *lockstepv1.NodeFrame) {
+	q.conn.bind(e, q.leadership, id)
+	if _, found := e.Session(id); found {
+		q.server.pushes.add(id, q.Caller)
 	}
 	answer.Id = q.id
 	q.sendInOrder(answer)

@@ -15,7 +15,7 @@ import (
 
 // whole returns a valid request of each kind that has a text, with all its texts.
 func whole() []*lockstepv1.ClientFrame {
-	h := &lockstepv1.RequestHeader{Session: 1, Incarnation: 1, Sequence: 1}
+	h := &lockstepv1.RequestHeader{Session: 1, Sequence: 1}
 	secret, whatever := make([]byte, minSecret), int64(-1)
 	c := &lockstepv1.Consistency{StaleNs: &whatever}
 	root, clusters := &lockstepv1.Range{Prefix: "/"}, []*lockstepv1.FederatedCluster{{Name: "a", Addresses: []string{"a:1"}}}
@@ -35,7 +35,6 @@ func whole() []*lockstepv1.ClientFrame {
 			Secret: secret, TtlNs: int64(10 * time.Second), GraceNs: int64(4 * time.Second), Label: "l",
 		}}},
 		{Body: &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{Session: 1, Secret: secret}}},
-		{Body: &lockstepv1.ClientFrame_TakeOverSession{TakeOverSession: &lockstepv1.TakeOverSession{Session: 1, Secret: secret, Nonce: 1}}},
 		{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
 			Header: h, Owner: 1, Path: "/a", Mode: lockstepv1.Mode_MODE_SHARED, Link: "http://l",
 			And: []*lockstepv1.LockRequest{{Path: "/b", Mode: lockstepv1.Mode_MODE_SHARED}},

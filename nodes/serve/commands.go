@@ -4,8 +4,6 @@ import (
 	"errors"
 
 	"lockstep/engine"
-	"lockstep/nodes/group/expiry"
-	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/group/propose"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/wire"
@@ -17,8 +15,6 @@ func (q *request) translate() engine.Command {
 	switch c := c.(type) {
 	case *engine.OpenSession:
 		c.SecretHash, c.Principal = hashSecret(q.frame.GetOpenSession().GetSecret()), q.Principal()
-	case *engine.TakeOver:
-		c.SecretHash, c.Principal = hashSecret(q.frame.GetTakeOverSession().GetSecret()), q.Principal()
 	case *engine.AcquireLease:
 		c.SecretHash, c.Principal = q.leaseHash(), q.Principal()
 	case *engine.ExtendLease:
@@ -68,10 +64,7 @@ func (q *request) Decided(result engine.Result) {
 	}
 	switch r := result.(type) {
 	case *engine.Opened:
-		opened := *r
-		q.bindAndReply(r.Session, r.Incarnation, &opened, &opened.Position)
-	case *engine.TakenOver:
-		q.takenOver(r)
+		q.bindAndReply(*r)
 	case *engine.Refused:
 		q.refuse(r)
 	default: // other results bind no session
@@ -84,22 +77,6 @@ func (q *request) Failed(err error) {
 	if q.claimReply() {
 		q.fail(q.server.problem(err))
 	}
-}
-
-// takenOver replies to a take-over only after it counts as a heartbeat. The client considers the
-// session valid from the reply on, but an earlier decision to expire the session may follow the
-// take-over in the log.
-func (q *request) takenOver(r *engine.TakenOver) {
-	id := q.command.(*engine.TakeOver).Session
-	done := func(state expiry.State, err error) {
-		if err != nil || state != expiry.Fine {
-			q.Failed(propose.ErrUnknown) // whatever the error: the take-over is in the log
-			return
-		}
-		taken := *r
-		q.bindAndReply(id, r.Incarnation, &taken, &taken.Position)
-	}
-	q.leadership.Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{done})
 }
 
 // setACL proposes an access control list, unless it would cut off a member.

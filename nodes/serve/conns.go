@@ -59,12 +59,11 @@ const minPruneSize = 1024
 
 // binding says that a client may act for a session.
 type binding struct {
-	incarnation uint32
-	requests    rate
+	requests rate
 }
 
 // bind records that the client has presented the session's secret to this node in leadership t.
-func (c *conn) bind(e *engine.Engine, t *leadership.Leadership, id engine.SessionID, incarnation uint32) {
+func (c *conn) bind(e *engine.Engine, t *leadership.Leadership, id engine.SessionID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.removed {
@@ -86,23 +85,17 @@ func (c *conn) bind(e *engine.Engine, t *leadership.Leadership, id engine.Sessio
 		c.account.Add(share.Bindings, int64(len(c.bound)-before))
 		c.pruneAt = 2 * len(c.bound)
 	}
-	b, already := c.bound[id]
-	if !already {
-		b = new(binding)
+	if c.bound[id] == nil {
+		c.bound[id] = new(binding)
 		c.account.Add(share.Bindings, 1)
 	}
-	b.incarnation = max(incarnation, b.incarnation)
-	c.bound[id] = b
 }
 
-// isBound reports whether the client has bound the session in leadership t, in this incarnation or
-// a later one. A process that takes a session over binds the next incarnation, and earlier
-// processes can no longer act for the session.
-func (c *conn) isBound(t *leadership.Leadership, id engine.SessionID, incarnation uint32) bool {
+// isBound reports whether the client has bound the session in leadership t.
+func (c *conn) isBound(t *leadership.Leadership, id engine.SessionID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	bound, ok := c.bound[id]
-	return ok && c.leadership == t && incarnation <= bound.incarnation
+	return c.bound[id] != nil && c.leadership == t
 }
 
 // count counts a request for a bound session, or for the connection as a whole if id is 0.

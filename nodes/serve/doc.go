@@ -16,7 +16,6 @@
 //   - A leadership is this node's time as leader in one Raft term.
 //   - A quorum check confirms with a majority that this node is still the leader, as in Raft's ReadIndex.
 //   - A proof is a completed ReadIndex request. It bounds how stale this node's state can be.
-//   - A session's incarnation starts at 1, and increases whenever another process takes the session over.
 //   - A hold is the TTL of a grant. It is measured in log time, which pauses while there is no leader.
 //   - An ops stream carries a client's ordinary requests. Heartbeats have a separate stream, so that they are not delayed.
 package serve

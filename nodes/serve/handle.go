@@ -145,7 +145,7 @@ func (c *Caller) awaitTurn(ctx context.Context, bytes int) error {
 	return errShed
 }
 
-// Next waits for the next events of a session that this caller was the last to open, bind or take over, or for the answer
+// Next waits for the next events of a session that this caller was the last to open or bind, or for the answer
 // to a request that another caller sent for it. They arrive in log order, and those before an answer's position are available
 // when Handle returns it. Only one goroutine at a time may call Next.
 //

@@ -7,7 +7,6 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/internal/probe"
 	"lockstep/nodes/group/expiry"
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/group/quorum"
@@ -56,37 +55,22 @@ func heartbeats(q *request) {
 	ids := make([]engine.SessionID, 0, len(all))
 	done := make([]leadership.HeartbeatDone, 0, len(all))
 	for i, h := range all {
-		id, incarnation := engine.SessionID(h.GetSession()), h.GetIncarnation()
+		id := engine.SessionID(h.GetSession())
 		result := &lockstepv1.HeartbeatResult{Session: h.GetSession()}
 		b.results[i] = result
-		switch {
-		case !q.conn.isBound(q.leadership, id, incarnation):
+		if !q.conn.isBound(q.leadership, id) {
 			result.State = lockstepv1.HeartbeatResult_STATE_NOT_BOUND
 			b.finishOne(nil)
-		case q.server.superseded(id, incarnation):
-			probe.Reached(probe.ServeHeardAnOldProcess)
-			result.State = lockstepv1.HeartbeatResult_STATE_SUPERSEDED
-			b.finishOne(nil)
-		default:
-			ids = append(ids, id)
-			done = append(done, func(state expiry.State, err error) { b.decided(result, incarnation, state, err) })
+			continue
 		}
+		ids = append(ids, id)
+		done = append(done, func(state expiry.State, err error) { b.decided(result, state, err) })
 	}
 	q.leadership.Heartbeat(ids, done)
 }
 
 func heartbeatReply(reply *lockstepv1.HeartbeatReply) *lockstepv1.NodeFrame {
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_HeartbeatReply{HeartbeatReply: reply}}
-}
-
-// superseded reports whether the log has a newer incarnation of the session. A heartbeat from an
-// older one must not keep the session alive.
-func (s *Server) superseded(id engine.SessionID, incarnation uint32) (yes bool) {
-	s.replica.Read(func(e *engine.Engine) {
-		info, ok := e.Session(id)
-		yes = ok && incarnation < info.Incarnation
-	})
-	return yes
 }
 
 // heartbeatBatch collects the results of the heartbeats in one request.
@@ -102,10 +86,10 @@ type heartbeatBatch struct {
 
 // decided fills in the result for one session. It reads the session's state now, after the
 // heartbeat took effect.
-func (b *heartbeatBatch) decided(result *lockstepv1.HeartbeatResult, incarnation uint32, state expiry.State, err error) {
+func (b *heartbeatBatch) decided(result *lockstepv1.HeartbeatResult, state expiry.State, err error) {
 	switch {
 	case err == nil && state == expiry.Fine:
-		b.describe(result, incarnation)
+		b.describe(result)
 	case err == nil && state == expiry.Unknown:
 		result.State = lockstepv1.HeartbeatResult_STATE_GONE
 	default:
@@ -114,25 +98,16 @@ func (b *heartbeatBatch) decided(result *lockstepv1.HeartbeatResult, incarnation
 	b.finishOne(err)
 }
 
-func (b *heartbeatBatch) describe(result *lockstepv1.HeartbeatResult, incarnation uint32) {
+func (b *heartbeatBatch) describe(result *lockstepv1.HeartbeatResult) {
 	b.server.replica.Read(func(e *engine.Engine) {
 		s, ok := e.Session(engine.SessionID(result.GetSession()))
-		switch {
-		case !ok || s.State == engine.SessionExpired:
+		if !ok || s.State == engine.SessionExpired {
 			result.State = lockstepv1.HeartbeatResult_STATE_GONE
-		case incarnation < s.Incarnation:
-			result.State = lockstepv1.HeartbeatResult_STATE_SUPERSEDED
-		default:
-			offer, sound := b.leadership.Terms(&s)
-			if !sound {
-				result.State = lockstepv1.HeartbeatResult_STATE_UNDECIDED
-				return
-			}
-			result.State = lockstepv1.HeartbeatResult_STATE_ALIVE
-			result.OfferedTtlNs, result.OfferedGraceNs = int64(offer.TTL), int64(offer.Grace)
-			result.TtlNs, result.GraceNs = int64(s.TTL), int64(s.Grace)
-			result.GrantsPosition, result.TtlVersion = wire.Position(s.GrantsChanged), s.TTLVersion
+			return
 		}
+		result.State = lockstepv1.HeartbeatResult_STATE_ALIVE
+		result.TtlNs, result.GraceNs = int64(s.TTL), int64(s.Grace)
+		result.GrantsPosition = wire.Position(s.GrantsChanged)
 	})
 }
 

@@ -45,7 +45,7 @@ func fullLock(t *testing.T) (r *replica.Replica, path string, holders int) {
 			for range engine.ReplyWindow {
 				sequence++
 				batch = append(batch, &engine.Acquire{
-					Request: engine.Request{Session: id, Incarnation: 1, Sequence: uint64(sequence), AckedThrough: acked},
+					Request: engine.Request{Session: id, Sequence: uint64(sequence), AckedThrough: acked},
 					Owner:   1<<63 + engine.OwnerID(sequence), Path: path, Mode: engine.Shared,
 				})
 			}

@@ -25,12 +25,11 @@ type order struct {
 
 // requestKey identifies a request with a header, however often it is sent.
 type requestKey struct {
-	session     engine.SessionID
-	incarnation uint32
-	sequence    uint64
+	session  engine.SessionID
+	sequence uint64
 }
 
-func keyOf(h *engine.Request) requestKey { return requestKey{h.Session, h.Incarnation, h.Sequence} }
+func keyOf(h *engine.Request) requestKey { return requestKey{h.Session, h.Sequence} }
 
 // sendInOrder sends a frame, or keeps it until the state before it is sent.
 func (c *Caller) sendInOrder(f *lockstepv1.NodeFrame) {

@@ -113,10 +113,10 @@ func TestConnectionForgetsSessionsThatAreGone(t *testing.T) {
 	c, now := &conn{account: shares.Enter("p")}, new(leadership.Leadership)
 	r.Locked(func(e *engine.Engine) {
 		for id := range engine.SessionID(10 * minPruneSize) {
-			c.bind(e, now, id+1, 1)
+			c.bind(e, now, id+1)
 		}
 	})
 	assert.LessOrEqual(t, len(c.bound), minPruneSize)
 	assert.EqualValues(t, len(c.bound), shares.Usage(share.Bindings).Used)
-	assert.True(t, c.isBound(now, 1, 1), "session 1 lives")
+	assert.True(t, c.isBound(now, 1), "session 1 lives")
 }

@@ -23,13 +23,12 @@ type pushes struct {
 // receiver is the caller that gets the events of a session.
 type receiver struct {
 	*Caller
-	incarnation uint32
 	// events holds events of the current entry that are not sent yet, or nil.
 	events *lockstepv1.SessionEvents
 }
 
 // add makes c the receiver of a session. No entry may be applied meanwhile.
-func (p *pushes) add(id engine.SessionID, incarnation uint32, c *Caller) {
+func (p *pushes) add(id engine.SessionID, c *Caller) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if c.ended {
@@ -41,7 +40,7 @@ func (p *pushes) add(id engine.SessionID, incarnation uint32, c *Caller) {
 		before.interrupt(id)
 	}
 	p.forget(id)
-	p.receivers[id] = &receiver{Caller: c, incarnation: incarnation}
+	p.receivers[id] = &receiver{Caller: c}
 	c.pushed[id] = struct{}{}
 	c.conn.account.Add(share.Bindings, 1)
 }
@@ -103,7 +102,7 @@ func (p *pushes) applied(a *replica.Applied) {
 				p.collect(ev)
 			}
 		}
-		if r := p.receivers[header.Session]; r != nil && r.incarnation == header.Incarnation {
+		if r := p.receivers[header.Session]; r != nil {
 			r.flush()
 			r.answer(header, a.Outcome.Results[i])
 		}
@@ -132,7 +131,7 @@ func (p *pushes) collect(ev *engine.Event) {
 		p.pending = append(p.pending, r)
 	}
 	r.events.Events = append(r.events.Events, wire.Event(ev))
-	if ev.Kind == engine.EventSessionGone || ev.Kind == engine.EventSessionTakenOver {
+	if ev.Kind == engine.EventSessionGone {
 		p.forget(ev.Session)
 	}
 }
@@ -161,7 +160,7 @@ func needsPush(ev *engine.Event) bool {
 		return ev.Reason != engine.EndReleased
 	case engine.EventWaitEnded:
 		return ev.Reason != engine.EndCancelled && !ev.Further
-	case engine.EventSessionTakenOver, engine.EventSessionLeft, engine.EventSessionJeopardy, engine.EventSessionAlive,
+	case engine.EventSessionJeopardy, engine.EventSessionAlive,
 		engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionGone,
 		engine.EventRevoking, engine.EventLeftBehind:
 		return true

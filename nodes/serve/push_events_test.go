@@ -16,7 +16,6 @@ func TestEveryEventIsSentOrToldOtherwise(t *testing.T) {
 			engine.EventSessionOpened, engine.EventQueued, engine.EventReentered, engine.EventLeftOnce, engine.EventValueSet,
 			engine.EventValueCleared, engine.EventRulesSet, engine.EventACLSet, engine.EventRoutesSet, engine.EventExtended,
 		},
-		[]engine.EventKind{engine.EventTTLChanged},                                                   // the answers to heartbeats report it
 		[]engine.EventKind{0, engine.EventLeadershipBegan, engine.EventClosed, engine.EventReopened}, // these concern no session
 	)
 	for number, name := range lockstepv1.EventKind_name {

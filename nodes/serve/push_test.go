@@ -59,7 +59,7 @@ func newPushing() pushing {
 func (p pushing) bind() (*Caller, *tape) {
 	out := new(tape)
 	c := p.newCaller(&conn{account: p.shares.Enter("p")}, out)
-	p.pushes.add(1, 1, c)
+	p.pushes.add(1, c)
 	return c, out
 }
 
@@ -76,8 +76,8 @@ func (p pushing) entry(commands []engine.Command, events ...engine.Event) {
 	p.pushes.applied(a)
 }
 
-func numbered(session engine.SessionID, incarnation uint32, sequence uint64) engine.Command {
-	return &engine.Acquire{Request: engine.Request{Session: session, Incarnation: incarnation, Sequence: sequence}}
+func numbered(session engine.SessionID, sequence uint64) engine.Command {
+	return &engine.Acquire{Request: engine.Request{Session: session, Sequence: sequence}}
 }
 
 func (c *Caller) sends(id uint64, command engine.Command) *request {
@@ -93,8 +93,8 @@ func brokenBy(command uint32) engine.Event {
 func TestAnswersAndEventsLeaveInLogOrder(t *testing.T) {
 	p := newPushing()
 	c, out := p.bind()
-	first, second := c.sends(11, numbered(1, 1, 1)), c.sends(12, numbered(1, 1, 2))
-	p.entry([]engine.Command{first.command, numbered(2, 1, 1), second.command, &engine.ExpireSession{}},
+	first, second := c.sends(11, numbered(1, 1)), c.sends(12, numbered(1, 2))
+	p.entry([]engine.Command{first.command, numbered(2, 1), second.command, &engine.ExpireSession{}},
 		brokenBy(0), brokenBy(1), brokenBy(2),
 		engine.Event{Kind: engine.EventWaitEnded, Reason: engine.EndDeadlock, Command: 3, Sequence: 2}, brokenBy(4))
 	first.Decided(&engine.Done{})
@@ -106,9 +106,9 @@ func TestAnswersAndEventsLeaveInLogOrder(t *testing.T) {
 func TestAnswerFollowsItsSession(t *testing.T) {
 	p := newPushing()
 	old, oldOut := p.bind()
-	late := old.sends(11, numbered(1, 1, 1))
+	late := old.sends(11, numbered(1, 1))
 	_, out := p.bind()
-	p.entry([]engine.Command{late.command, numbered(1, 2 /* not the bound incarnation */, 2)})
+	p.entry([]engine.Command{late.command})
 	late.Decided(&engine.Done{})
 	assert.Equal(t, []string{"answer to 1 with ID 0"}, out.frames)
 	assert.Equal(t, "answer to 0 with ID 11", oldOut.frames[len(oldOut.frames)-1], "it is no part of a sequence there")
@@ -118,7 +118,7 @@ func TestAnswerFollowsItsSession(t *testing.T) {
 func TestStreamIsToldOfAGap(t *testing.T) {
 	p := newPushing()
 	c, first := p.bind()
-	p.pushes.add(1, 1, c)
+	p.pushes.add(1, c)
 	assert.Empty(t, first.frames, "the same stream binds again")
 	_, second := p.bind()
 	assert.EqualValues(t, 1, p.shares.Usage(share.Bindings).Used)
@@ -135,7 +135,7 @@ func TestStateKeepsItsPlace(t *testing.T) {
 	c, out := p.bind()
 	c.startBuffering()
 	p.entry(nil, brokenBy(0))
-	p.entry([]engine.Command{numbered(1, 1, 1)})
+	p.entry([]engine.Command{numbered(1, 1)})
 	assert.Empty(t, out.frames)
 	c.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: &lockstepv1.SessionState{}}})
 	c.flushBuffered(t.Context())
@@ -152,7 +152,7 @@ func TestEventsFollowAStateThatFillsTheOutlet(t *testing.T) {
 		c := p.newCaller(&conn{account: p.shares.Enter("p")}, piped{transport.NewFrameWriter(out, maxUnsentBytes)})
 		defer c.out.end(io.ErrClosedPipe)
 		defer in.Close()
-		p.pushes.add(1, 1, c)
+		p.pushes.add(1, c)
 		p.entry(nil, brokenBy(0))
 		synctest.Wait() // the writer is busy with this event
 		c.startBuffering()

@@ -67,7 +67,7 @@ func TestRelayedHeartbeatWithoutRoomIsRefused(t *testing.T) {
 			c.reads <- struct{}{}
 		}
 		heartbeats(requestOf(t, c, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SendHeartbeats{
-			SendHeartbeats: &lockstepv1.SendHeartbeats{Heartbeats: []*lockstepv1.Heartbeat{{Session: 1, Incarnation: 1}}},
+			SendHeartbeats: &lockstepv1.SendHeartbeats{Heartbeats: []*lockstepv1.Heartbeat{{Session: 1}}},
 		}}))
 		synctest.Wait()
 		answer := new(lockstepv1.NodeFrame)

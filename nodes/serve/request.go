@@ -25,10 +25,8 @@ type request struct {
 	length int
 	// command is nil if the request changes nothing in the log.
 	command engine.Command
-	// session is the session that the request acts for, if its row is ownSession or its command has a header. Incarnation 0
-	// stands for any.
-	session     engine.SessionID
-	incarnation uint32
+	// session is the session that the request acts for, if its row is ownSession or its command has a header.
+	session engine.SessionID
 	// path is the path that a read asks about, or "" if it names none.
 	path string
 	// stale is how old the answer may be, in nanoseconds. -1 is any age, and nil demands a linearizable answer.
@@ -110,7 +108,7 @@ func (q *request) parse() (violation string) {
 	if q.row.consistency == inLog {
 		q.command = q.translate()
 		if header := engine.RequestOf(q.command); header != nil {
-			q.session, q.incarnation = header.Session, header.Incarnation
+			q.session = header.Session
 		}
 	} else if q.row.who == ownSession {
 		id := bodyOf(q.frame).Interface().(interface{ GetSession() uint64 }).GetSession()
@@ -199,7 +197,7 @@ func (q *request) authorize(arrived time.Time) (ok bool) {
 		return false
 	}
 	if q.row.who == ownSession || q.command != nil && engine.RequestOf(q.command) != nil {
-		if !q.conn.isBound(q.leadership, q.session, q.incarnation) {
+		if !q.conn.isBound(q.leadership, q.session) {
 			probe.Reached(probe.ServeNotBound)
 			q.fail(notBound(uint64(q.session)))
 			return false

@@ -55,9 +55,7 @@ func (s *Server) Status() *lockstepv1.Status {
 		st.Certificates = s.certificates()
 	}
 	t := s.tracker.Current()
-	if t != nil {
-		st.Serving, st.BehindNs = true, int64(t.Behind())
-	}
+	st.Serving = t != nil
 	if s.counted {
 		direct, _ := s.conns.count()
 		st.Clients, st.Requests = uint64(direct), s.requests.Load()

@@ -14,14 +14,11 @@ import (
 // table has one row for each request, by its name in ClientFrame. row.go explains the columns.
 var table = map[protoreflect.Name]*row{
 	// Sessions.
-	"open_session":      {who: anyRight, consistency: inLog, cost: ordinary, answer: runCommand, check: checkOpening},
-	"take_over_session": {who: secretAndRight, consistency: inLog, cost: ordinary, answer: runCommand, check: checkTakeOver},
-	"bind_session":      {who: knowsSecret, consistency: byLeader, cost: bindingQuota, answer: bindSession, check: checkBinding},
-	"leave_session":     {who: ownSession, consistency: inLog, cost: releasing, answer: runCommand},
-	"end_session":       {who: ownSession, consistency: inLog, cost: releasing, answer: runCommand},
-	"shorten_ttl":       {who: ownSession, consistency: inLog, cost: ordinary, answer: runCommand},
-	"send_heartbeats":   {who: eachSession, consistency: byLeaderAtOnce, cost: heartbeatQuota, answer: heartbeats, check: checkHeartbeats},
-	"get_session":       {who: ownSession, consistency: linearizable, cost: bySession, answer: sessionState},
+	"open_session":    {who: anyRight, consistency: inLog, cost: ordinary, answer: runCommand, check: checkOpening},
+	"bind_session":    {who: knowsSecret, consistency: byLeader, cost: bindingQuota, answer: bindSession, check: checkBinding},
+	"end_session":     {who: ownSession, consistency: inLog, cost: releasing, answer: runCommand},
+	"send_heartbeats": {who: eachSession, consistency: byLeaderAtOnce, cost: heartbeatQuota, answer: heartbeats, check: checkHeartbeats},
+	"get_session":     {who: ownSession, consistency: linearizable, cost: bySession, answer: sessionState},
 
 	// Locks.
 	"acquire":         {who: ownSession, consistency: inLog, cost: ordinary, answer: runCommand},
@@ -78,10 +75,6 @@ var table = map[protoreflect.Name]*row{
 
 func checkOpening(f *lockstepv1.ClientFrame) string {
 	return checkSecret(f.GetOpenSession().GetSecret())
-}
-
-func checkTakeOver(f *lockstepv1.ClientFrame) string {
-	return checkSecret(f.GetTakeOverSession().GetSecret())
 }
 
 func checkBinding(f *lockstepv1.ClientFrame) string {

@@ -21,7 +21,6 @@ func Answer(result engine.Result) *lockstepv1.NodeFrame {
 // A result becomes the message with the same name and the same fields. These are the exceptions.
 //
 //lockstep:copy toOpened(*engine.Opened) *lockstepv1.SessionOpened
-//lockstep:copy toTakenOver(*engine.TakenOver) *lockstepv1.SessionTakenOver
 //lockstep:copy toCancelled(*engine.Cancelled) *lockstepv1.Cancelled Grant=-
 //lockstep:copy toLeased(*engine.Leased) *lockstepv1.Leased Grant=-
 //lockstep:copy toRefusal(*engine.Refused) *lockstepv1.Refusal Addresses=- Federated=-

@@ -12,15 +12,12 @@ import (
 // The caller of Command knows the principal, and hashes the secret.
 //
 //lockstep:copy fromOpenSession(*lockstepv1.OpenSession) *engine.OpenSession SecretHash=- Principal=-
-//lockstep:copy fromTakeOver(*lockstepv1.TakeOverSession) *engine.TakeOver SecretHash=- Principal=-
 //lockstep:copy fromAcquireLease(*lockstepv1.AcquireLease) *engine.AcquireLease SecretHash=- Principal=- Version=IfVersion Checked=-
 //lockstep:also Source=sourceOf(Link)
 //lockstep:copy fromAcquire(*lockstepv1.Acquire) *engine.Acquire Source=sourceOf(Link)
 //lockstep:copy fromExtendLease(*lockstepv1.ExtendLease) *engine.ExtendLease SecretHash=- Principal=-
 //lockstep:copy fromReleaseLease(*lockstepv1.ReleaseLease) *engine.ReleaseLease SecretHash=- Principal=-
 //lockstep:copy fromChangeKeys(*lockstepv1.ChangeKeys) *engine.ChangeKeys SecretHash=- Principal=-
-//lockstep:copy fromLeave(*lockstepv1.LeaveSession) *engine.Leave
-//lockstep:copy fromShorten(*lockstepv1.ShortenTTL) *engine.Shorten
 //lockstep:copy fromSetValue(*lockstepv1.SetValue) *engine.SetValue Version=IfVersion Checked=-
 //lockstep:copy fromSetRules(*lockstepv1.SetRules) *engine.SetRules Scheme=Deadlocks Hierarchy=-
 //lockstep:copy fromSetACL(*lockstepv1.SetACL) *engine.SetACL List=Acl

@@ -17,27 +17,9 @@ func toOpened(in *engine.Opened) (out *lockstepv1.SessionOpened) {
 	}
 	out = new(lockstepv1.SessionOpened)
 	out.Session = uint64(in.Session)
-	out.Incarnation = in.Incarnation
 	out.TtlNs = int64(in.TTL)
 	out.GraceNs = int64(in.Grace)
 	out.Position = Position(in.Position)
-	out.TtlVersion = in.TTLVersion
-	return out
-}
-
-// toTakenOver translates *engine.TakenOver to *lockstepv1.SessionTakenOver.
-func toTakenOver(in *engine.TakenOver) (out *lockstepv1.SessionTakenOver) {
-	if in == nil {
-		return nil
-	}
-	out = new(lockstepv1.SessionTakenOver)
-	out.Incarnation = in.Incarnation
-	out.TtlNs = int64(in.TTL)
-	out.GraceNs = int64(in.Grace)
-	out.Position = Position(in.Position)
-	out.LastSequence = in.LastSequence
-	out.TakeoverWaitNs = int64(in.TakeoverWait)
-	out.TtlVersion = in.TTLVersion
 	return out
 }
 
@@ -121,17 +103,6 @@ func fromOpenSession(in *lockstepv1.OpenSession) (out *engine.OpenSession) {
 			out.Outers[i] = fromOpenSession_Outer(list[i])
 		}
 	}
-	return out
-}
-
-// fromTakeOver translates *lockstepv1.TakeOverSession to *engine.TakeOver.
-func fromTakeOver(in *lockstepv1.TakeOverSession) (out *engine.TakeOver) {
-	if in == nil {
-		return nil
-	}
-	out = new(engine.TakeOver)
-	out.Session = engine.SessionID(in.GetSession())
-	out.Nonce = in.GetNonce()
 	return out
 }
 
@@ -253,29 +224,6 @@ func fromChangeKeys(in *lockstepv1.ChangeKeys) (out *engine.ChangeKeys) {
 	return out
 }
 
-// fromLeave translates *lockstepv1.LeaveSession to *engine.Leave.
-func fromLeave(in *lockstepv1.LeaveSession) (out *engine.Leave) {
-	if in == nil {
-		return nil
-	}
-	out = new(engine.Leave)
-	out.Request = fromHeader(in.GetHeader())
-	return out
-}
-
-// fromShorten translates *lockstepv1.ShortenTTL to *engine.Shorten.
-func fromShorten(in *lockstepv1.ShortenTTL) (out *engine.Shorten) {
-	if in == nil {
-		return nil
-	}
-	out = new(engine.Shorten)
-	out.Request = fromHeader(in.GetHeader())
-	out.TTL = time.Duration(in.GetTtlNs())
-	out.Grace = time.Duration(in.GetGraceNs())
-	out.Version = in.GetVersion()
-	return out
-}
-
 // fromSetValue translates *lockstepv1.SetValue to *engine.SetValue.
 func fromSetValue(in *lockstepv1.SetValue) (out *engine.SetValue) {
 	if in == nil {
@@ -382,7 +330,6 @@ func fromPassword(in *lockstepv1.Password) (out rights.Password) {
 // fromHeader translates *lockstepv1.RequestHeader to engine.Request.
 func fromHeader(in *lockstepv1.RequestHeader) (out engine.Request) {
 	out.Session = engine.SessionID(in.GetSession())
-	out.Incarnation = in.GetIncarnation()
 	out.Sequence = in.GetSequence()
 	out.AckedThrough = in.GetAcknowledgedThrough()
 	out.SeenThrough = FromPosition(in.GetSeenThrough())
@@ -535,7 +482,6 @@ func toInTheWay(in *engine.InTheWay) (out *lockstepv1.InTheWay) {
 	out.Mode = lockstepv1.Mode(in.Mode)
 	out.Holder = Grant(in.Holder)
 	out.WaitsFor = in.WaitsFor
-	out.TakeoverWaitNs = uint64(in.TakeoverWait)
 	out.LockDelay = toLockDelay(in.LockDelay)
 	out.Ahead = Waiter(in.Ahead)
 	out.Nested = in.Nested
@@ -595,7 +541,6 @@ func Event(in *engine.Event) (out *lockstepv1.Event) {
 	out.TimeNs = uint64(in.Time)
 	out.Path = in.Path
 	out.Session = uint64(in.Session)
-	out.Incarnation = in.Incarnation
 	out.Owner = uint64(in.Owner)
 	out.Mode = lockstepv1.Mode(in.Mode)
 	out.Token = uint64(in.Token)
@@ -610,7 +555,6 @@ func Event(in *engine.Event) (out *lockstepv1.Event) {
 	out.Permits = in.Permits
 	out.Value = toValue(in.Value)
 	out.Revocation = in.Revocation
-	out.TtlNs = int64(in.TTL)
 	out.Age = in.Age
 	out.Revoker = toRevoker(in.Revoker)
 	finishEvent(out, in)
@@ -624,7 +568,6 @@ func Session(in *engine.SessionInfo) (out *lockstepv1.SessionInfo) {
 	}
 	out = new(lockstepv1.SessionInfo)
 	out.Session = uint64(in.ID)
-	out.Incarnation = in.Incarnation
 	out.State = lockstepv1.SessionStateKind(in.State)
 	out.Principal = in.Principal
 	out.Label = in.Label
@@ -637,7 +580,6 @@ func Session(in *engine.SessionInfo) (out *lockstepv1.SessionInfo) {
 	out.GrantsPosition = Position(in.GrantsChanged)
 	out.Ended = in.Ended
 	out.OpenedNs = uint64(in.OpenedTime)
-	out.Left = in.Left
 	out.Lease = in.Lease
 	return out
 }
@@ -1183,10 +1125,6 @@ func Command(f *lockstepv1.ClientFrame) engine.Command {
 	switch body := f.GetBody().(type) {
 	case *lockstepv1.ClientFrame_OpenSession:
 		return fromOpenSession(body.OpenSession)
-	case *lockstepv1.ClientFrame_TakeOverSession:
-		return fromTakeOver(body.TakeOverSession)
-	case *lockstepv1.ClientFrame_LeaveSession:
-		return fromLeave(body.LeaveSession)
 	case *lockstepv1.ClientFrame_EndSession:
 		return fromEndSession(body.EndSession)
 	case *lockstepv1.ClientFrame_Acquire:
@@ -1203,8 +1141,6 @@ func Command(f *lockstepv1.ClientFrame) engine.Command {
 		return fromRevoke(body.Revoke)
 	case *lockstepv1.ClientFrame_RevocationSeen:
 		return fromRevocationSeen(body.RevocationSeen)
-	case *lockstepv1.ClientFrame_ShortenTtl:
-		return fromShorten(body.ShortenTtl)
 	case *lockstepv1.ClientFrame_SetRules:
 		return fromSetRules(body.SetRules)
 	case *lockstepv1.ClientFrame_SetAcl:
@@ -1362,8 +1298,6 @@ func answer(r engine.Result) *lockstepv1.NodeFrame {
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Leased{Leased: toLeased(r)}}
 	case *engine.Opened:
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionOpened{SessionOpened: toOpened(r)}}
-	case *engine.TakenOver:
-		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionTakenOver{SessionTakenOver: toTakenOver(r)}}
 	case *engine.Done:
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Done{Done: toDone(r)}}
 	case *engine.Granted:

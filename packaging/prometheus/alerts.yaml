@@ -85,7 +85,7 @@ groups:
           severity: warning
         annotations:
           summary: 'The leader of {{ $labels.job }} needs {{ $value | humanizeDuration }} for heartbeats'
-          description: 'The leader is overloaded. It lengthens TTLs, and locks of dead clients are freed later.'
+          description: 'The leader is overloaded. Clients with short TTLs may lose their locks.'
           runbook: docs/repair.md#alerts
           report: lockstep report
       - alert: LockstepSlowDisk

@@ -10,7 +10,7 @@ import (
 
 // actions lists the changes that an audit log must record, and what it may call each.
 var actions = map[history.ChangeKind][]audit.Action{
-	history.ChangeSessionOpened: {audit.SessionOpened}, history.ChangeSessionTakenOver: {audit.SessionTakenOver},
+	history.ChangeSessionOpened:  {audit.SessionOpened},
 	history.ChangeSessionExpired: {audit.SessionExpired}, history.ChangeSessionEnded: {audit.SessionEnded},
 	history.ChangeGranted: {audit.Granted}, history.ChangeConverted: {audit.Converted},
 	history.ChangeRevoking: {audit.Revoking}, history.ChangeLeftBehind: {audit.LeftLocked},

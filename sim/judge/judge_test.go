@@ -74,8 +74,8 @@ func (printing) Run(_ context.Context, r host.Run) (host.Outcome, error) {
 	}
 	for session := range uint64(2) {
 		opening := call(history.Call{Operation: history.OpOpenSession, TTL: ttl, Grace: grace})
-		rec.Record(history.Sent{Client: "c1", Session: session + 1, Incarnation: 1, What: history.BeatOpen, Sending: now, TTL: ttl, Grace: grace})
-		rec.Record(history.Return{Op: opening, Outcome: history.OutcomeOK, Session: session + 1, Incarnation: 1})
+		rec.Record(history.Sent{Client: "c1", Session: session + 1, What: history.BeatOpen, Sending: now, TTL: ttl, Grace: grace})
+		rec.Record(history.Return{Op: opening, Outcome: history.OutcomeOK, Session: session + 1})
 	}
 	granted := func(session, owner, token uint64) {
 		acquire := call(history.Call{Operation: history.OpTry, Session: session, Owner: owner, Path: "/p", Mode: history.Exclusive})

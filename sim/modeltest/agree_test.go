@@ -154,7 +154,7 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 		if renewals.IntN(100) == 0 {
 			number := max(e.Epoch(), engine.EpochOf(e.LastToken())) + 1 + renewals.Uint64N(3)
 			e = renewed(t, e, limits, number)
-			m.Renew(history.Epoch{Number: number, FirstToken: uint64(engine.FirstToken(number)), Lengthening: 2, Hold: time.Second})
+			m.Renew(history.Epoch{Number: number, FirstToken: uint64(engine.FirstToken(number)), Hold: time.Second})
 			readsAgree(t, fmt.Sprintf("seed %d epoch %d", seed, number), renewals, e, m)
 			happened["epoch"]++
 		}
@@ -168,7 +168,7 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 // renewed returns the engine with which a cluster begins a new epoch.
 func renewed(t *testing.T, e *engine.Engine, limits engine.Limits, number uint64) *engine.Engine {
 	t.Helper()
-	_, err := e.Renew(number, engine.Promises{Lengthening: 2, Hold: time.Second})
+	_, err := e.Renew(number, time.Second)
 	require.NoError(t, err)
 	return restored(t, e, limits)
 }

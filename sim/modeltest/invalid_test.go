@@ -38,12 +38,7 @@ func (w *world) nonsense(p *person) engine.Command {
 		return pick[engine.Command](w,
 			&engine.Revoke{Request: r, Path: w.oddPath(), Token: engine.Token(w.rng.IntN(20))},
 			&engine.RevocationSeen{Request: r, Number: uint64(w.rng.IntN(2))})
-	case 12:
-		ttl, grace := pick(w, 0, time.Second, 10*time.Second, 25*time.Hour), pick(w, 0, 198019801, 198019802, 10*time.Second)
-		return pick[engine.Command](w,
-			&engine.Shorten{Request: r, TTL: ttl, Grace: grace},
-			&engine.Lengthen{Term: w.someTerm(), Session: p.session, TTL: ttl, Grace: grace})
-	case 13:
+	case 12, 13:
 		return &engine.SetValue{
 			Request: r, Path: w.oddPath(), Token: engine.Token(w.rng.IntN(20)), Data: strings.Repeat("x", pick(w, 0, 1, 4096, 4097)),
 			Checked: w.chance(2), Version: engine.Version(w.rng.IntN(2)), GoesWithGrant: w.chance(2),
@@ -59,13 +54,8 @@ func (w *world) nonsense(p *person) engine.Command {
 			Grace: pick(w, 0, 198019801, 198019802, 10*time.Second), Principal: pick(w, w.principalOf(p), "mallory", strings.Repeat("x", 257)),
 			Label: pick(w, "", strings.Repeat("x", 257)),
 		}
-	case 1:
-		return &engine.TakeOver{
-			Session: p.session + engine.SessionID(w.rng.IntN(2)), SecretHash: secret(pick(w, p.name, "mallory")),
-			Principal: pick(w, w.principalOf(p), "mallory"), Nonce: uint64(w.rng.IntN(2)),
-		}
-	case 2:
-		r.Session, r.Incarnation = engine.SessionID(w.rng.IntN(12)), uint32(w.rng.IntN(4))
+	case 1, 2:
+		r.Session = engine.SessionID(w.rng.IntN(12))
 		r.Sequence, r.AckedThrough = pick(w, r.Sequence, 0, 1<<63), pick(w, r.AckedThrough, r.Sequence)
 		return &engine.Acquire{Request: r, Owner: 1, Path: "/a", Mode: engine.Exclusive, Wait: engine.WaitForever}
 	case 3:

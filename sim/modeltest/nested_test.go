@@ -43,7 +43,7 @@ func TestProp_ModelBreaksTheSameDeadlocksOfNestedSessions(t *testing.T) {
 			s := engine.SessionID(1 + rng.IntN(sessions))
 			sequence[s]++
 			r := engine.Request{
-				Session: s, Incarnation: 1, Sequence: sequence[s], AckedThrough: sequence[s] - 1, SeenThrough: engine.Position{Index: entry.Index},
+				Session: s, Sequence: sequence[s], AckedThrough: sequence[s] - 1, SeenThrough: engine.Position{Index: entry.Index},
 			}
 			entry.Commands = []engine.Command{
 				&engine.Acquire{Request: r, Owner: 1, Path: fmt.Sprint("/", rng.IntN(5)), Mode: engine.Exclusive, Wait: engine.WaitForever},

@@ -67,13 +67,12 @@ type mark struct {
 
 // person is a client with one session at a time.
 type person struct {
-	name        string
-	session     engine.SessionID
-	incarnation uint32
-	sequence    uint64
-	acked       uint64
-	seen        engine.Position
-	past        []engine.Command
+	name     string
+	session  engine.SessionID
+	sequence uint64
+	acked    uint64
+	seen     engine.Position
+	past     []engine.Command
 }
 
 func newWorld(rng *rand.Rand) *world {
@@ -143,17 +142,12 @@ func (w *world) command() engine.Command {
 			SecretHash: secret(p.name), TTL: pick(w, 3*time.Second, 10*time.Second), Grace: pick(w, time.Second, 2*time.Second),
 			Principal: w.principalOf(p), Label: pick(w, "", "l"), Outers: w.outers(),
 		}
-	case n < 15:
-		return &engine.TakeOver{Session: p.session, SecretHash: secret(p.name), Principal: w.principalOf(p), Nonce: uint64(1 + w.rng.IntN(30))}
 	case n < 19:
 		return &engine.Silent{Term: w.someTerm(), Session: p.session, Observed: time.Duration(1 + w.rng.Int64N(int64(4*time.Second)))}
 	case n < 22:
 		return &engine.Alive{Term: w.someTerm(), Session: p.session}
 	case n < 24:
 		return &engine.ExpireSession{Term: w.someTerm(), Session: p.session}
-	case n < 25:
-		ttl := pick(w, 3*time.Second, 10*time.Second, 20*time.Second)
-		return &engine.Lengthen{Term: w.someTerm(), Session: p.session, TTL: ttl, Grace: ttl * 2 / 5}
 	case n < 34 && len(p.past) > 0:
 		return pick(w, p.past...) // a retry
 	}
@@ -179,7 +173,7 @@ func (w *world) request(p *person) engine.Command {
 		return w.move(r)
 	}
 	if r.Sequence > 1 && w.chance(9) {
-		return w.revocationOrTTL(r)
+		return w.revocation(r)
 	}
 	if w.rules > 0 && (w.chance(w.rules) || r.Sequence == 1) {
 		return w.setRules(r)
@@ -193,8 +187,6 @@ func (w *world) request(p *person) engine.Command {
 	switch n := w.rng.IntN(100); {
 	case w.calm && n < 10 && !w.chance(20): // clients do not leave
 	case n < 2:
-		return &engine.Leave{Request: r}
-	case n < 4:
 		return &engine.EndSession{Request: r}
 	case n < 14:
 		return &engine.Cancel{Request: r, Target: max(1, r.Sequence-uint64(w.rng.IntN(8))+uint64(w.rng.IntN(3)))}
@@ -319,12 +311,12 @@ func (w *world) setValue(r engine.Request) engine.Command {
 	return c
 }
 
-func (w *world) revocationOrTTL(r engine.Request) engine.Command {
+func (w *world) revocation(r engine.Request) engine.Command {
 	switch n := w.rng.IntN(10); {
 	case n < 4 && len(w.tokens) > 0:
 		h := pick(w, w.tokens...)
 		return &engine.Revoke{Request: r, Path: h.path, Token: h.token, Now: w.chance(3)}
-	case n < 8 && len(w.marks) > 0:
+	case n < 9 && len(w.marks) > 0:
 		m := pick(w, w.marks...)
 		for _, q := range w.people {
 			if q.session == m.session && !w.chance(5) {
@@ -333,8 +325,7 @@ func (w *world) revocationOrTTL(r engine.Request) engine.Command {
 		}
 		return &engine.RevocationSeen{Request: r, Number: m.number}
 	default:
-		ttl := pick(w, 3*time.Second, 5*time.Second, 10*time.Second)
-		return &engine.Shorten{Request: r, TTL: ttl, Grace: ttl / 3, Version: uint64(w.rng.IntN(3))}
+		return &engine.RevocationSeen{Request: r, Number: 1}
 	}
 }
 
@@ -355,7 +346,7 @@ func (w *world) header(p *person) engine.Request {
 		p.sequence++
 	}
 	r := engine.Request{
-		Session: p.session, Incarnation: p.incarnation, Sequence: p.sequence, AckedThrough: p.acked, SeenThrough: p.seen,
+		Session: p.session, Sequence: p.sequence, AckedThrough: p.acked, SeenThrough: p.seen,
 	}
 	if w.chance(4) {
 		p.acked += min(uint64(w.rng.IntN(4)), p.sequence-min(p.sequence, p.acked+1))
@@ -386,17 +377,11 @@ func (w *world) note(commands []engine.Command, results []engine.Result) {
 			c := commands[i].(*engine.OpenSession)
 			for _, p := range w.people {
 				if secret(p.name) == c.SecretHash && p.session != r.Session {
-					*p = person{name: p.name, session: r.Session, incarnation: r.Incarnation}
+					*p = person{name: p.name, session: r.Session}
 				}
 			}
 		case *engine.Leased:
 			w.noteLease(commands[i], r)
-		case *engine.TakenOver:
-			for _, p := range w.people {
-				if p.session == commands[i].(*engine.TakeOver).Session && !w.chance(10) {
-					p.incarnation = r.Incarnation
-				}
-			}
 		}
 	}
 }

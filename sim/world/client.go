@@ -47,7 +47,7 @@ func (w *World) newClient(name, principal string, number uint64) (*process, erro
 }
 
 // StartClient implements fault.Clients.
-func (w *World) StartClient(name string, resume bool) error {
+func (w *World) StartClient(name string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c, err := w.client(name)
@@ -65,7 +65,7 @@ func (w *World) StartClient(name string, resume bool) error {
 	for _, cluster := range w.clusters {
 		cluster.deps.Inside.Serving(func(m *serving.Monitor) { m.ClientStarted(name, c.clocks.Clocks(gate.New())) })
 	}
-	cfg := workload.Config{Plan: w.plan, Client: name, Incarnation: int(c.incarnation), Resume: resume}
+	cfg := workload.Config{Plan: w.plan, Client: name, Incarnation: int(c.incarnation)}
 	go c.run(ctx, g, w.net.hosts[name].enter(), cfg, c.orders)
 	return nil
 }

@@ -67,7 +67,7 @@ func (c *process) setDone(g *gate.Gate, done bool) {
 }
 
 // idleSession looks for leaks in a session of a core client, whose workers have released their locks. It does not judge a session that
-// still has a grant, such as one that it has inherited.
+// still has a grant.
 func (c *process) idleSession(ctx context.Context, g *gate.Gate, s *client.Session) {
 	w := c.world
 	if !slices.Contains(w.core.Clients, c.name) {
@@ -79,8 +79,7 @@ func (c *process) idleSession(ctx context.Context, g *gate.Gate, s *client.Sessi
 		return name == "client.Cluster" || name == "client.link" || name == "client.conn" || idleness.Skips(name)
 	}
 	measure := func(*machine) census.Counts { return census.Fields(skip, []any{s}, nil /* orphans */) }
-	// An inherited grant that was revoked is not among Grants, but remains until the takeover wait of one TTL has ended.
-	for began := w.Now(); w.Now() < began+w.plan.Settings.LiveWithin/3+s.TTL(); {
+	for began := w.Now(); w.Now() < began+w.plan.Settings.LiveWithin/3; {
 		if s.Context().Err() != nil || len(s.Grants()) > 0 || w.standstill(ctx, time.Millisecond+(w.Now()-began)/2) != nil {
 			return
 		}

@@ -11,7 +11,6 @@ import (
 	"lockstep/chaos/random"
 	"lockstep/engine"
 	"lockstep/linearizability/history"
-	"lockstep/nodes"
 	"lockstep/nodes/group/epoch"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
@@ -20,8 +19,8 @@ import (
 	"lockstep/sim/inside/serving"
 )
 
-// promised is what the operator assumes about the time after the backup. The hold lies between those of the workload.
-var promised = engine.Promises{Lengthening: nodes.DefaultConfig().Lengthening, Hold: time.Second}
+// keepLeases is the operator's --keep-leases. It lies between the workload's lease TTLs.
+const keepLeases = time.Second
 
 // Restore implements fault.Exchanges. It does what an operator does with `lockstep backup`, without
 // taking any time.
@@ -86,7 +85,7 @@ func (w *World) beginEpoch(one *node, r *fault.Restoration) (first disk.Contents
 	}
 	w.deps.Record.Record(history.Epoch{
 		Number: begun.Epoch, Node: one.name, Cluster: begun.ClusterID, Index: state.Index, Term: state.Term, FirstToken: begun.FirstToken,
-		Lengthening: promised.Lengthening, Hold: promised.Hold,
+		Hold: keepLeases,
 	})
 	w.deps.Inside.Renewed()
 	return first, nil
@@ -204,7 +203,7 @@ func (w *World) restoreAgain(n *node, s fault.Intruder) (disk.Contents, error) {
 // caller holds world.mu.
 func (w *World) newEpochDisk(n *node, s epoch.State, members map[string]string) (first disk.Contents, begun epoch.Begun, err error) {
 	cfg := epoch.Config{
-		Cluster: w.name, Node: n.id, Members: members, Now: n.wall(), Promised: promised,
+		Cluster: w.name, Node: n.id, Members: members, Now: n.wall(), KeepLeases: keepLeases,
 		Rand: random.New(w.plan.Seed, random.ForDisks, offlineDisks+uint64(w.Now())+s.Index),
 	}
 	if _, err := epoch.Next(s, cfg.Now, 0); errors.Is(err, epoch.ErrClock) {

@@ -53,7 +53,7 @@ func (w *World) begin(ctx context.Context) error {
 		return err
 	}
 	for _, c := range w.plan.Clients() {
-		if err := w.StartClient(c, false); err != nil {
+		if err := w.StartClient(c); err != nil {
 			return err
 		}
 	}

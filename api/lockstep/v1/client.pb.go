@@ -213,7 +213,7 @@ func (x Cancelled_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Cancelled_Outcome.Descriptor instead.
 func (Cancelled_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{42, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{38, 0}
 }
 
 type HeartbeatResult_State int32
@@ -224,8 +224,6 @@ const (
 	HeartbeatResult_STATE_ALIVE HeartbeatResult_State = 1
 	// The session has expired or ended.
 	HeartbeatResult_STATE_GONE HeartbeatResult_State = 2
-	// A newer incarnation has taken the session over.
-	HeartbeatResult_STATE_SUPERSEDED HeartbeatResult_State = 3
 	// The session is not bound on the connection.
 	HeartbeatResult_STATE_NOT_BOUND HeartbeatResult_State = 4
 	// Not acknowledged: the service is deciding on the session's expiry or recovery. Retry.
@@ -238,7 +236,6 @@ var (
 		0: "STATE_UNSPECIFIED",
 		1: "STATE_ALIVE",
 		2: "STATE_GONE",
-		3: "STATE_SUPERSEDED",
 		4: "STATE_NOT_BOUND",
 		5: "STATE_UNDECIDED",
 	}
@@ -246,7 +243,6 @@ var (
 		"STATE_UNSPECIFIED": 0,
 		"STATE_ALIVE":       1,
 		"STATE_GONE":        2,
-		"STATE_SUPERSEDED":  3,
 		"STATE_NOT_BOUND":   4,
 		"STATE_UNDECIDED":   5,
 	}
@@ -276,7 +272,7 @@ func (x HeartbeatResult_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HeartbeatResult_State.Descriptor instead.
 func (HeartbeatResult_State) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{51, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{47, 0}
 }
 
 type WatchEnded_Reason int32
@@ -345,7 +341,7 @@ func (x WatchEnded_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WatchEnded_Reason.Descriptor instead.
 func (WatchEnded_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{56, 0}
 }
 
 type LockSearch_Order int32
@@ -401,7 +397,7 @@ func (x LockSearch_Order) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LockSearch_Order.Descriptor instead.
 func (LockSearch_Order) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62, 0}
 }
 
 type SessionSearch_Order int32
@@ -457,7 +453,7 @@ func (x SessionSearch_Order) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SessionSearch_Order.Descriptor instead.
 func (SessionSearch_Order) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65, 0}
 }
 
 type Leftover_Kind int32
@@ -512,7 +508,7 @@ func (x Leftover_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Leftover_Kind.Descriptor instead.
 func (Leftover_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89, 0}
 }
 
 type ChangeMember_Change int32
@@ -587,7 +583,7 @@ func (x ChangeMember_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMember_Change.Descriptor instead.
 func (ChangeMember_Change) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96, 0}
 }
 
 // Hello opens a stream. A node that cannot serve the stream responds with a Welcome that contains a
@@ -598,7 +594,7 @@ type Hello struct {
 	// With KIND_RELAY and KIND_PEER: the sending node and the intended receiver.
 	FromNode string `protobuf:"bytes,8,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
 	ToNode   string `protobuf:"bytes,9,opt,name=to_node,json=toNode,proto3" json:"to_node,omitempty"`
-	// The sender's protocol version. This is version 3.
+	// The sender's protocol version. This is version 4.
 	Version uint32 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	// The cluster that the sender wants to reach, or empty for any cluster.
 	Cluster string `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -1215,8 +1211,6 @@ type ClientFrame struct {
 	//
 	//	*ClientFrame_OpenSession
 	//	*ClientFrame_BindSession
-	//	*ClientFrame_TakeOverSession
-	//	*ClientFrame_LeaveSession
 	//	*ClientFrame_EndSession
 	//	*ClientFrame_Acquire
 	//	*ClientFrame_Release
@@ -1237,7 +1231,6 @@ type ClientFrame struct {
 	//	*ClientFrame_SetValue
 	//	*ClientFrame_Revoke
 	//	*ClientFrame_RevocationSeen
-	//	*ClientFrame_ShortenTtl
 	//	*ClientFrame_SendHeartbeats
 	//	*ClientFrame_ListMembers
 	//	*ClientFrame_ChangeMember
@@ -1330,24 +1323,6 @@ func (x *ClientFrame) GetBindSession() *BindSession {
 	if x != nil {
 		if x, ok := x.Body.(*ClientFrame_BindSession); ok {
 			return x.BindSession
-		}
-	}
-	return nil
-}
-
-func (x *ClientFrame) GetTakeOverSession() *TakeOverSession {
-	if x != nil {
-		if x, ok := x.Body.(*ClientFrame_TakeOverSession); ok {
-			return x.TakeOverSession
-		}
-	}
-	return nil
-}
-
-func (x *ClientFrame) GetLeaveSession() *LeaveSession {
-	if x != nil {
-		if x, ok := x.Body.(*ClientFrame_LeaveSession); ok {
-			return x.LeaveSession
 		}
 	}
 	return nil
@@ -1528,15 +1503,6 @@ func (x *ClientFrame) GetRevocationSeen() *RevocationSeen {
 	if x != nil {
 		if x, ok := x.Body.(*ClientFrame_RevocationSeen); ok {
 			return x.RevocationSeen
-		}
-	}
-	return nil
-}
-
-func (x *ClientFrame) GetShortenTtl() *ShortenTTL {
-	if x != nil {
-		if x, ok := x.Body.(*ClientFrame_ShortenTtl); ok {
-			return x.ShortenTtl
 		}
 	}
 	return nil
@@ -1761,14 +1727,6 @@ type ClientFrame_BindSession struct {
 	BindSession *BindSession `protobuf:"bytes,3,opt,name=bind_session,json=bindSession,proto3,oneof"`
 }
 
-type ClientFrame_TakeOverSession struct {
-	TakeOverSession *TakeOverSession `protobuf:"bytes,4,opt,name=take_over_session,json=takeOverSession,proto3,oneof"`
-}
-
-type ClientFrame_LeaveSession struct {
-	LeaveSession *LeaveSession `protobuf:"bytes,5,opt,name=leave_session,json=leaveSession,proto3,oneof"`
-}
-
 type ClientFrame_EndSession struct {
 	EndSession *EndSession `protobuf:"bytes,6,opt,name=end_session,json=endSession,proto3,oneof"`
 }
@@ -1847,10 +1805,6 @@ type ClientFrame_Revoke struct {
 
 type ClientFrame_RevocationSeen struct {
 	RevocationSeen *RevocationSeen `protobuf:"bytes,41,opt,name=revocation_seen,json=revocationSeen,proto3,oneof"`
-}
-
-type ClientFrame_ShortenTtl struct {
-	ShortenTtl *ShortenTTL `protobuf:"bytes,42,opt,name=shorten_ttl,json=shortenTtl,proto3,oneof"`
 }
 
 type ClientFrame_SendHeartbeats struct {
@@ -1949,10 +1903,6 @@ func (*ClientFrame_OpenSession) isClientFrame_Body() {}
 
 func (*ClientFrame_BindSession) isClientFrame_Body() {}
 
-func (*ClientFrame_TakeOverSession) isClientFrame_Body() {}
-
-func (*ClientFrame_LeaveSession) isClientFrame_Body() {}
-
 func (*ClientFrame_EndSession) isClientFrame_Body() {}
 
 func (*ClientFrame_Acquire) isClientFrame_Body() {}
@@ -1992,8 +1942,6 @@ func (*ClientFrame_SetValue) isClientFrame_Body() {}
 func (*ClientFrame_Revoke) isClientFrame_Body() {}
 
 func (*ClientFrame_RevocationSeen) isClientFrame_Body() {}
-
-func (*ClientFrame_ShortenTtl) isClientFrame_Body() {}
 
 func (*ClientFrame_SendHeartbeats) isClientFrame_Body() {}
 
@@ -2044,7 +1992,7 @@ func (*ClientFrame_GiveRange) isClientFrame_Body() {}
 // NodeFrame is the response to the request with the same id, or a part of the sequence of a session,
 // or both.
 //
-// A session's sequence goes to the ops stream that last opened, bound or took over the session. It
+// A session's sequence goes to the ops stream that last opened or bound the session. It
 // begins with the response to that request. It has the response to every request of the session
 // that the log decides from then on, and the session's other events, in log order and without a gap.
 // docs/protocol.md says what a client may conclude from that.
@@ -2062,7 +2010,6 @@ type NodeFrame struct {
 	//	*NodeFrame_Refusal
 	//	*NodeFrame_SessionOpened
 	//	*NodeFrame_SessionBound
-	//	*NodeFrame_SessionTakenOver
 	//	*NodeFrame_Done
 	//	*NodeFrame_Granted
 	//	*NodeFrame_Queued
@@ -2187,15 +2134,6 @@ func (x *NodeFrame) GetSessionBound() *SessionBound {
 	if x != nil {
 		if x, ok := x.Body.(*NodeFrame_SessionBound); ok {
 			return x.SessionBound
-		}
-	}
-	return nil
-}
-
-func (x *NodeFrame) GetSessionTakenOver() *SessionTakenOver {
-	if x != nil {
-		if x, ok := x.Body.(*NodeFrame_SessionTakenOver); ok {
-			return x.SessionTakenOver
 		}
 	}
 	return nil
@@ -2493,10 +2431,6 @@ type NodeFrame_SessionBound struct {
 	SessionBound *SessionBound `protobuf:"bytes,5,opt,name=session_bound,json=sessionBound,proto3,oneof"`
 }
 
-type NodeFrame_SessionTakenOver struct {
-	SessionTakenOver *SessionTakenOver `protobuf:"bytes,6,opt,name=session_taken_over,json=sessionTakenOver,proto3,oneof"`
-}
-
 type NodeFrame_Done struct {
 	Done *Done `protobuf:"bytes,7,opt,name=done,proto3,oneof"`
 }
@@ -2626,8 +2560,6 @@ func (*NodeFrame_SessionOpened) isNodeFrame_Body() {}
 
 func (*NodeFrame_SessionBound) isNodeFrame_Body() {}
 
-func (*NodeFrame_SessionTakenOver) isNodeFrame_Body() {}
-
 func (*NodeFrame_Done) isNodeFrame_Body() {}
 
 func (*NodeFrame_Granted) isNodeFrame_Body() {}
@@ -2690,11 +2622,9 @@ func (*NodeFrame_Drained) isNodeFrame_Body() {}
 
 // RequestHeader identifies a request that changes state, so that it is executed exactly once.
 type RequestHeader struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Session     uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Incarnation uint32                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// The sequence number. It starts at 1 and increases. Every request that changes state has its
-	// own, across all incarnations of a session.
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	// The sequence number. It starts at 1 and increases with every request that changes state.
 	Sequence uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// The client has received all responses up to this sequence number. The service forgets them, and
 	// refuses these sequence numbers from now on.
@@ -2739,13 +2669,6 @@ func (*RequestHeader) Descriptor() ([]byte, []int) {
 func (x *RequestHeader) GetSession() uint64 {
 	if x != nil {
 		return x.Session
-	}
-	return 0
-}
-
-func (x *RequestHeader) GetIncarnation() uint32 {
-	if x != nil {
-		return x.Incarnation
 	}
 	return 0
 }
@@ -2855,11 +2778,9 @@ func (x *OpenSession) GetOuters() []*OpenSession_Outer {
 type SessionOpened struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Incarnation   uint32                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	TtlNs         int64                  `protobuf:"varint,3,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
 	GraceNs       int64                  `protobuf:"varint,4,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`
 	Position      *Position              `protobuf:"bytes,5,opt,name=position,proto3" json:"position,omitempty"`
-	TtlVersion    uint64                 `protobuf:"varint,40,opt,name=ttl_version,json=ttlVersion,proto3" json:"ttl_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2901,13 +2822,6 @@ func (x *SessionOpened) GetSession() uint64 {
 	return 0
 }
 
-func (x *SessionOpened) GetIncarnation() uint32 {
-	if x != nil {
-		return x.Incarnation
-	}
-	return 0
-}
-
 func (x *SessionOpened) GetTtlNs() int64 {
 	if x != nil {
 		return x.TtlNs
@@ -2929,20 +2843,12 @@ func (x *SessionOpened) GetPosition() *Position {
 	return nil
 }
 
-func (x *SessionOpened) GetTtlVersion() uint64 {
-	if x != nil {
-		return x.TtlVersion
-	}
-	return 0
-}
-
 // BindSession allows the connection to send requests for the session, after a reconnect or on a
 // second connection. It moves the session's sequence to this stream, and does not change the session.
 type BindSession struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Session     uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Incarnation uint32                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Secret      []byte                 `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Secret  []byte                 `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`
 	// The session's sequence stays on the stream that has it.
 	WithoutEvents bool `protobuf:"varint,4,opt,name=without_events,json=withoutEvents,proto3" json:"without_events,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2986,13 +2892,6 @@ func (x *BindSession) GetSession() uint64 {
 	return 0
 }
 
-func (x *BindSession) GetIncarnation() uint32 {
-	if x != nil {
-		return x.Incarnation
-	}
-	return 0
-}
-
 func (x *BindSession) GetSecret() []byte {
 	if x != nil {
 		return x.Secret
@@ -3012,9 +2911,7 @@ type SessionBound struct {
 	TtlNs   int64                  `protobuf:"varint,1,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
 	GraceNs int64                  `protobuf:"varint,2,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`
 	// The session's sequence on this stream begins after this position.
-	Position *Position `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
-	// Counts the changes of the TTL. The TTL with the highest version is the latest.
-	TtlVersion    uint64 `protobuf:"varint,40,opt,name=ttl_version,json=ttlVersion,proto3" json:"ttl_version,omitempty"`
+	Position      *Position `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3070,217 +2967,6 @@ func (x *SessionBound) GetPosition() *Position {
 	return nil
 }
 
-func (x *SessionBound) GetTtlVersion() uint64 {
-	if x != nil {
-		return x.TtlVersion
-	}
-	return 0
-}
-
-// TakeOverSession continues a session in a new process. The service then refuses requests of the
-// old process.
-type TakeOverSession struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Secret  []byte                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
-	// A random number, chosen once per take-over. A retry with the same nonce does not take over
-	// again.
-	Nonce         uint64 `protobuf:"fixed64,3,opt,name=nonce,proto3" json:"nonce,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *TakeOverSession) Reset() {
-	*x = TakeOverSession{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[12]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *TakeOverSession) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*TakeOverSession) ProtoMessage() {}
-
-func (x *TakeOverSession) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[12]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use TakeOverSession.ProtoReflect.Descriptor instead.
-func (*TakeOverSession) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{12}
-}
-
-func (x *TakeOverSession) GetSession() uint64 {
-	if x != nil {
-		return x.Session
-	}
-	return 0
-}
-
-func (x *TakeOverSession) GetSecret() []byte {
-	if x != nil {
-		return x.Secret
-	}
-	return nil
-}
-
-func (x *TakeOverSession) GetNonce() uint64 {
-	if x != nil {
-		return x.Nonce
-	}
-	return 0
-}
-
-type SessionTakenOver struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Incarnation uint32                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	TtlNs       int64                  `protobuf:"varint,2,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
-	GraceNs     int64                  `protobuf:"varint,3,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`
-	Position    *Position              `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
-	// The last sequence number that an earlier incarnation used.
-	LastSequence uint64 `protobuf:"varint,5,opt,name=last_sequence,json=lastSequence,proto3" json:"last_sequence,omitempty"`
-	// For this long, the service executes nothing that weakens the session's grants.
-	TakeoverWaitNs int64  `protobuf:"varint,6,opt,name=takeover_wait_ns,json=takeoverWaitNs,proto3" json:"takeover_wait_ns,omitempty"`
-	TtlVersion     uint64 `protobuf:"varint,40,opt,name=ttl_version,json=ttlVersion,proto3" json:"ttl_version,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
-}
-
-func (x *SessionTakenOver) Reset() {
-	*x = SessionTakenOver{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[13]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *SessionTakenOver) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*SessionTakenOver) ProtoMessage() {}
-
-func (x *SessionTakenOver) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[13]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use SessionTakenOver.ProtoReflect.Descriptor instead.
-func (*SessionTakenOver) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{13}
-}
-
-func (x *SessionTakenOver) GetIncarnation() uint32 {
-	if x != nil {
-		return x.Incarnation
-	}
-	return 0
-}
-
-func (x *SessionTakenOver) GetTtlNs() int64 {
-	if x != nil {
-		return x.TtlNs
-	}
-	return 0
-}
-
-func (x *SessionTakenOver) GetGraceNs() int64 {
-	if x != nil {
-		return x.GraceNs
-	}
-	return 0
-}
-
-func (x *SessionTakenOver) GetPosition() *Position {
-	if x != nil {
-		return x.Position
-	}
-	return nil
-}
-
-func (x *SessionTakenOver) GetLastSequence() uint64 {
-	if x != nil {
-		return x.LastSequence
-	}
-	return 0
-}
-
-func (x *SessionTakenOver) GetTakeoverWaitNs() int64 {
-	if x != nil {
-		return x.TakeoverWaitNs
-	}
-	return 0
-}
-
-func (x *SessionTakenOver) GetTtlVersion() uint64 {
-	if x != nil {
-		return x.TtlVersion
-	}
-	return 0
-}
-
-// LeaveSession says that this process no longer considers any grant valid. The session and its
-// grants remain for a process that takes the session over.
-type LeaveSession struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Header        *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *LeaveSession) Reset() {
-	*x = LeaveSession{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[14]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *LeaveSession) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*LeaveSession) ProtoMessage() {}
-
-func (x *LeaveSession) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[14]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use LeaveSession.ProtoReflect.Descriptor instead.
-func (*LeaveSession) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{14}
-}
-
-func (x *LeaveSession) GetHeader() *RequestHeader {
-	if x != nil {
-		return x.Header
-	}
-	return nil
-}
-
 // EndSession releases all grants and ends the session.
 type EndSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3291,7 +2977,7 @@ type EndSession struct {
 
 func (x *EndSession) Reset() {
 	*x = EndSession{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[15]
+	mi := &file_lockstep_v1_client_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3303,7 +2989,7 @@ func (x *EndSession) String() string {
 func (*EndSession) ProtoMessage() {}
 
 func (x *EndSession) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[15]
+	mi := &file_lockstep_v1_client_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3316,7 +3002,7 @@ func (x *EndSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSession.ProtoReflect.Descriptor instead.
 func (*EndSession) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{15}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *EndSession) GetHeader() *RequestHeader {
@@ -3335,7 +3021,7 @@ type Done struct {
 
 func (x *Done) Reset() {
 	*x = Done{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[16]
+	mi := &file_lockstep_v1_client_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3347,7 +3033,7 @@ func (x *Done) String() string {
 func (*Done) ProtoMessage() {}
 
 func (x *Done) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[16]
+	mi := &file_lockstep_v1_client_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3360,7 +3046,7 @@ func (x *Done) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Done.ProtoReflect.Descriptor instead.
 func (*Done) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{16}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Done) GetPosition() *Position {
@@ -3401,7 +3087,7 @@ type Acquire struct {
 
 func (x *Acquire) Reset() {
 	*x = Acquire{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[17]
+	mi := &file_lockstep_v1_client_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3413,7 +3099,7 @@ func (x *Acquire) String() string {
 func (*Acquire) ProtoMessage() {}
 
 func (x *Acquire) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[17]
+	mi := &file_lockstep_v1_client_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3426,7 +3112,7 @@ func (x *Acquire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acquire.ProtoReflect.Descriptor instead.
 func (*Acquire) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{17}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Acquire) GetHeader() *RequestHeader {
@@ -3535,7 +3221,7 @@ type Granted struct {
 
 func (x *Granted) Reset() {
 	*x = Granted{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[18]
+	mi := &file_lockstep_v1_client_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3547,7 +3233,7 @@ func (x *Granted) String() string {
 func (*Granted) ProtoMessage() {}
 
 func (x *Granted) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[18]
+	mi := &file_lockstep_v1_client_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3560,7 +3246,7 @@ func (x *Granted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Granted.ProtoReflect.Descriptor instead.
 func (*Granted) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{18}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Granted) GetGrant() *Grant {
@@ -3603,7 +3289,7 @@ type Queued struct {
 
 func (x *Queued) Reset() {
 	*x = Queued{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[19]
+	mi := &file_lockstep_v1_client_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3615,7 +3301,7 @@ func (x *Queued) String() string {
 func (*Queued) ProtoMessage() {}
 
 func (x *Queued) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[19]
+	mi := &file_lockstep_v1_client_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3628,7 +3314,7 @@ func (x *Queued) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queued.ProtoReflect.Descriptor instead.
 func (*Queued) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{19}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Queued) GetWaiter() uint64 {
@@ -3664,7 +3350,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[20]
+	mi := &file_lockstep_v1_client_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3676,7 +3362,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[20]
+	mi := &file_lockstep_v1_client_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3689,7 +3375,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{20}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Release) GetHeader() *RequestHeader {
@@ -3731,7 +3417,7 @@ type Released struct {
 
 func (x *Released) Reset() {
 	*x = Released{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[21]
+	mi := &file_lockstep_v1_client_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3743,7 +3429,7 @@ func (x *Released) String() string {
 func (*Released) ProtoMessage() {}
 
 func (x *Released) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[21]
+	mi := &file_lockstep_v1_client_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3756,7 +3442,7 @@ func (x *Released) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Released.ProtoReflect.Descriptor instead.
 func (*Released) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{21}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Released) GetRemaining() uint32 {
@@ -3790,7 +3476,7 @@ type Convert struct {
 
 func (x *Convert) Reset() {
 	*x = Convert{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[22]
+	mi := &file_lockstep_v1_client_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3802,7 +3488,7 @@ func (x *Convert) String() string {
 func (*Convert) ProtoMessage() {}
 
 func (x *Convert) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[22]
+	mi := &file_lockstep_v1_client_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3815,7 +3501,7 @@ func (x *Convert) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Convert.ProtoReflect.Descriptor instead.
 func (*Convert) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{22}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Convert) GetHeader() *RequestHeader {
@@ -3876,7 +3562,7 @@ type Extend struct {
 
 func (x *Extend) Reset() {
 	*x = Extend{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[23]
+	mi := &file_lockstep_v1_client_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3888,7 +3574,7 @@ func (x *Extend) String() string {
 func (*Extend) ProtoMessage() {}
 
 func (x *Extend) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[23]
+	mi := &file_lockstep_v1_client_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3901,7 +3587,7 @@ func (x *Extend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extend.ProtoReflect.Descriptor instead.
 func (*Extend) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{23}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Extend) GetHeader() *RequestHeader {
@@ -3973,7 +3659,7 @@ type AcquireLease struct {
 
 func (x *AcquireLease) Reset() {
 	*x = AcquireLease{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[24]
+	mi := &file_lockstep_v1_client_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3985,7 +3671,7 @@ func (x *AcquireLease) String() string {
 func (*AcquireLease) ProtoMessage() {}
 
 func (x *AcquireLease) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[24]
+	mi := &file_lockstep_v1_client_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3998,7 +3684,7 @@ func (x *AcquireLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireLease.ProtoReflect.Descriptor instead.
 func (*AcquireLease) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{24}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AcquireLease) GetSecret() []byte {
@@ -4116,7 +3802,7 @@ type ExtendLease struct {
 
 func (x *ExtendLease) Reset() {
 	*x = ExtendLease{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[25]
+	mi := &file_lockstep_v1_client_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4128,7 +3814,7 @@ func (x *ExtendLease) String() string {
 func (*ExtendLease) ProtoMessage() {}
 
 func (x *ExtendLease) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[25]
+	mi := &file_lockstep_v1_client_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4141,7 +3827,7 @@ func (x *ExtendLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendLease.ProtoReflect.Descriptor instead.
 func (*ExtendLease) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{25}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ExtendLease) GetSecret() []byte {
@@ -4192,7 +3878,7 @@ type ReleaseLease struct {
 
 func (x *ReleaseLease) Reset() {
 	*x = ReleaseLease{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[26]
+	mi := &file_lockstep_v1_client_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4204,7 +3890,7 @@ func (x *ReleaseLease) String() string {
 func (*ReleaseLease) ProtoMessage() {}
 
 func (x *ReleaseLease) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[26]
+	mi := &file_lockstep_v1_client_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4217,7 +3903,7 @@ func (x *ReleaseLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseLease.ProtoReflect.Descriptor instead.
 func (*ReleaseLease) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{26}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReleaseLease) GetSecret() []byte {
@@ -4252,7 +3938,7 @@ type AwaitLease struct {
 
 func (x *AwaitLease) Reset() {
 	*x = AwaitLease{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[27]
+	mi := &file_lockstep_v1_client_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4264,7 +3950,7 @@ func (x *AwaitLease) String() string {
 func (*AwaitLease) ProtoMessage() {}
 
 func (x *AwaitLease) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[27]
+	mi := &file_lockstep_v1_client_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4277,7 +3963,7 @@ func (x *AwaitLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitLease.ProtoReflect.Descriptor instead.
 func (*AwaitLease) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{27}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AwaitLease) GetSecret() []byte {
@@ -4308,7 +3994,7 @@ type ChangeKeys struct {
 
 func (x *ChangeKeys) Reset() {
 	*x = ChangeKeys{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[28]
+	mi := &file_lockstep_v1_client_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4320,7 +4006,7 @@ func (x *ChangeKeys) String() string {
 func (*ChangeKeys) ProtoMessage() {}
 
 func (x *ChangeKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[28]
+	mi := &file_lockstep_v1_client_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4333,7 +4019,7 @@ func (x *ChangeKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeKeys.ProtoReflect.Descriptor instead.
 func (*ChangeKeys) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{28}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ChangeKeys) GetSecret() []byte {
@@ -4394,7 +4080,7 @@ type KeyChange struct {
 
 func (x *KeyChange) Reset() {
 	*x = KeyChange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[29]
+	mi := &file_lockstep_v1_client_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4406,7 +4092,7 @@ func (x *KeyChange) String() string {
 func (*KeyChange) ProtoMessage() {}
 
 func (x *KeyChange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[29]
+	mi := &file_lockstep_v1_client_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4419,7 +4105,7 @@ func (x *KeyChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyChange.ProtoReflect.Descriptor instead.
 func (*KeyChange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{29}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *KeyChange) GetPath() string {
@@ -4501,7 +4187,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[30]
+	mi := &file_lockstep_v1_client_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4513,7 +4199,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[30]
+	mi := &file_lockstep_v1_client_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4526,7 +4212,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{30}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Keys) GetChanged() bool {
@@ -4575,7 +4261,7 @@ type KeyState struct {
 
 func (x *KeyState) Reset() {
 	*x = KeyState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[31]
+	mi := &file_lockstep_v1_client_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4587,7 +4273,7 @@ func (x *KeyState) String() string {
 func (*KeyState) ProtoMessage() {}
 
 func (x *KeyState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[31]
+	mi := &file_lockstep_v1_client_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4600,7 +4286,7 @@ func (x *KeyState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyState.ProtoReflect.Descriptor instead.
 func (*KeyState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{31}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *KeyState) GetToken() uint64 {
@@ -4654,7 +4340,7 @@ type ShareScript struct {
 
 func (x *ShareScript) Reset() {
 	*x = ShareScript{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[32]
+	mi := &file_lockstep_v1_client_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4666,7 +4352,7 @@ func (x *ShareScript) String() string {
 func (*ShareScript) ProtoMessage() {}
 
 func (x *ShareScript) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[32]
+	mi := &file_lockstep_v1_client_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4679,7 +4365,7 @@ func (x *ShareScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareScript.ProtoReflect.Descriptor instead.
 func (*ShareScript) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{32}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ShareScript) GetText() []byte {
@@ -4714,7 +4400,7 @@ type Script struct {
 
 func (x *Script) Reset() {
 	*x = Script{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[33]
+	mi := &file_lockstep_v1_client_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4726,7 +4412,7 @@ func (x *Script) String() string {
 func (*Script) ProtoMessage() {}
 
 func (x *Script) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[33]
+	mi := &file_lockstep_v1_client_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4739,7 +4425,7 @@ func (x *Script) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Script.ProtoReflect.Descriptor instead.
 func (*Script) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{33}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Script) GetText() []byte {
@@ -4771,7 +4457,7 @@ type Leased struct {
 
 func (x *Leased) Reset() {
 	*x = Leased{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[34]
+	mi := &file_lockstep_v1_client_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4783,7 +4469,7 @@ func (x *Leased) String() string {
 func (*Leased) ProtoMessage() {}
 
 func (x *Leased) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[34]
+	mi := &file_lockstep_v1_client_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4796,7 +4482,7 @@ func (x *Leased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leased.ProtoReflect.Descriptor instead.
 func (*Leased) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{34}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Leased) GetSession() uint64 {
@@ -4875,7 +4561,7 @@ type SetValue struct {
 
 func (x *SetValue) Reset() {
 	*x = SetValue{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[35]
+	mi := &file_lockstep_v1_client_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4887,7 +4573,7 @@ func (x *SetValue) String() string {
 func (*SetValue) ProtoMessage() {}
 
 func (x *SetValue) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[35]
+	mi := &file_lockstep_v1_client_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4900,7 +4586,7 @@ func (x *SetValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValue.ProtoReflect.Descriptor instead.
 func (*SetValue) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{35}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetValue) GetHeader() *RequestHeader {
@@ -4956,7 +4642,7 @@ type ValueSet struct {
 
 func (x *ValueSet) Reset() {
 	*x = ValueSet{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[36]
+	mi := &file_lockstep_v1_client_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4968,7 +4654,7 @@ func (x *ValueSet) String() string {
 func (*ValueSet) ProtoMessage() {}
 
 func (x *ValueSet) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[36]
+	mi := &file_lockstep_v1_client_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4981,7 +4667,7 @@ func (x *ValueSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueSet.ProtoReflect.Descriptor instead.
 func (*ValueSet) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{36}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ValueSet) GetVersion() uint64 {
@@ -5017,7 +4703,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[37]
+	mi := &file_lockstep_v1_client_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5029,7 +4715,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[37]
+	mi := &file_lockstep_v1_client_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5042,7 +4728,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{37}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Revoke) GetHeader() *RequestHeader {
@@ -5091,7 +4777,7 @@ type Revoked struct {
 
 func (x *Revoked) Reset() {
 	*x = Revoked{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[38]
+	mi := &file_lockstep_v1_client_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5103,7 +4789,7 @@ func (x *Revoked) String() string {
 func (*Revoked) ProtoMessage() {}
 
 func (x *Revoked) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[38]
+	mi := &file_lockstep_v1_client_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5116,7 +4802,7 @@ func (x *Revoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoked.ProtoReflect.Descriptor instead.
 func (*Revoked) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{38}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Revoked) GetNumber() uint64 {
@@ -5145,7 +4831,7 @@ type RevocationSeen struct {
 
 func (x *RevocationSeen) Reset() {
 	*x = RevocationSeen{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[39]
+	mi := &file_lockstep_v1_client_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5157,7 +4843,7 @@ func (x *RevocationSeen) String() string {
 func (*RevocationSeen) ProtoMessage() {}
 
 func (x *RevocationSeen) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[39]
+	mi := &file_lockstep_v1_client_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5170,7 +4856,7 @@ func (x *RevocationSeen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeen.ProtoReflect.Descriptor instead.
 func (*RevocationSeen) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{39}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RevocationSeen) GetHeader() *RequestHeader {
@@ -5187,76 +4873,6 @@ func (x *RevocationSeen) GetNumber() uint64 {
 	return 0
 }
 
-// ShortenTTL says that the client already uses a shorter TTL. The response is Done.
-type ShortenTTL struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Header  *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	TtlNs   int64                  `protobuf:"varint,2,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
-	GraceNs int64                  `protobuf:"varint,3,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`
-	// Version of the TTL that the client knows.
-	Version       uint64 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ShortenTTL) Reset() {
-	*x = ShortenTTL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[40]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ShortenTTL) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ShortenTTL) ProtoMessage() {}
-
-func (x *ShortenTTL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[40]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ShortenTTL.ProtoReflect.Descriptor instead.
-func (*ShortenTTL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{40}
-}
-
-func (x *ShortenTTL) GetHeader() *RequestHeader {
-	if x != nil {
-		return x.Header
-	}
-	return nil
-}
-
-func (x *ShortenTTL) GetTtlNs() int64 {
-	if x != nil {
-		return x.TtlNs
-	}
-	return 0
-}
-
-func (x *ShortenTTL) GetGraceNs() int64 {
-	if x != nil {
-		return x.GraceNs
-	}
-	return 0
-}
-
-func (x *ShortenTTL) GetVersion() uint64 {
-	if x != nil {
-		return x.Version
-	}
-	return 0
-}
-
 // Cancel cancels an earlier Acquire or Convert, even if that request has not arrived yet.
 type Cancel struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -5269,7 +4885,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[41]
+	mi := &file_lockstep_v1_client_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5281,7 +4897,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[41]
+	mi := &file_lockstep_v1_client_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5294,7 +4910,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{41}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Cancel) GetHeader() *RequestHeader {
@@ -5326,7 +4942,7 @@ type Cancelled struct {
 
 func (x *Cancelled) Reset() {
 	*x = Cancelled{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[42]
+	mi := &file_lockstep_v1_client_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5338,7 +4954,7 @@ func (x *Cancelled) String() string {
 func (*Cancelled) ProtoMessage() {}
 
 func (x *Cancelled) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[42]
+	mi := &file_lockstep_v1_client_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5351,7 +4967,7 @@ func (x *Cancelled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancelled.ProtoReflect.Descriptor instead.
 func (*Cancelled) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{42}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Cancelled) GetOutcome() Cancelled_Outcome {
@@ -5400,7 +5016,7 @@ type GetSession struct {
 
 func (x *GetSession) Reset() {
 	*x = GetSession{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[43]
+	mi := &file_lockstep_v1_client_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5412,7 +5028,7 @@ func (x *GetSession) String() string {
 func (*GetSession) ProtoMessage() {}
 
 func (x *GetSession) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[43]
+	mi := &file_lockstep_v1_client_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5425,7 +5041,7 @@ func (x *GetSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSession.ProtoReflect.Descriptor instead.
 func (*GetSession) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{43}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GetSession) GetSession() uint64 {
@@ -5451,7 +5067,7 @@ type SessionState struct {
 
 func (x *SessionState) Reset() {
 	*x = SessionState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[44]
+	mi := &file_lockstep_v1_client_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5463,7 +5079,7 @@ func (x *SessionState) String() string {
 func (*SessionState) ProtoMessage() {}
 
 func (x *SessionState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[44]
+	mi := &file_lockstep_v1_client_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5476,7 +5092,7 @@ func (x *SessionState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionState.ProtoReflect.Descriptor instead.
 func (*SessionState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{44}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SessionState) GetSession() *SessionInfo {
@@ -5533,7 +5149,7 @@ type HeldGrant struct {
 
 func (x *HeldGrant) Reset() {
 	*x = HeldGrant{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[45]
+	mi := &file_lockstep_v1_client_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5545,7 +5161,7 @@ func (x *HeldGrant) String() string {
 func (*HeldGrant) ProtoMessage() {}
 
 func (x *HeldGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[45]
+	mi := &file_lockstep_v1_client_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5558,7 +5174,7 @@ func (x *HeldGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldGrant.ProtoReflect.Descriptor instead.
 func (*HeldGrant) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{45}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *HeldGrant) GetGrant() *Grant {
@@ -5591,7 +5207,7 @@ type Validate struct {
 
 func (x *Validate) Reset() {
 	*x = Validate{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[46]
+	mi := &file_lockstep_v1_client_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5603,7 +5219,7 @@ func (x *Validate) String() string {
 func (*Validate) ProtoMessage() {}
 
 func (x *Validate) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[46]
+	mi := &file_lockstep_v1_client_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5616,7 +5232,7 @@ func (x *Validate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Validate.ProtoReflect.Descriptor instead.
 func (*Validate) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{46}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Validate) GetSession() uint64 {
@@ -5666,7 +5282,7 @@ type Validated struct {
 
 func (x *Validated) Reset() {
 	*x = Validated{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[47]
+	mi := &file_lockstep_v1_client_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5678,7 +5294,7 @@ func (x *Validated) String() string {
 func (*Validated) ProtoMessage() {}
 
 func (x *Validated) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[47]
+	mi := &file_lockstep_v1_client_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5691,7 +5307,7 @@ func (x *Validated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Validated.ProtoReflect.Descriptor instead.
 func (*Validated) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{47}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Validated) GetHeld() bool {
@@ -5733,7 +5349,7 @@ type SendHeartbeats struct {
 
 func (x *SendHeartbeats) Reset() {
 	*x = SendHeartbeats{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[48]
+	mi := &file_lockstep_v1_client_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5745,7 +5361,7 @@ func (x *SendHeartbeats) String() string {
 func (*SendHeartbeats) ProtoMessage() {}
 
 func (x *SendHeartbeats) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[48]
+	mi := &file_lockstep_v1_client_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5758,7 +5374,7 @@ func (x *SendHeartbeats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeats.ProtoReflect.Descriptor instead.
 func (*SendHeartbeats) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{48}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SendHeartbeats) GetHeartbeats() []*Heartbeat {
@@ -5771,14 +5387,13 @@ func (x *SendHeartbeats) GetHeartbeats() []*Heartbeat {
 type Heartbeat struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Incarnation   uint32                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[49]
+	mi := &file_lockstep_v1_client_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5790,7 +5405,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[49]
+	mi := &file_lockstep_v1_client_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5803,19 +5418,12 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{49}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Heartbeat) GetSession() uint64 {
 	if x != nil {
 		return x.Session
-	}
-	return 0
-}
-
-func (x *Heartbeat) GetIncarnation() uint32 {
-	if x != nil {
-		return x.Incarnation
 	}
 	return 0
 }
@@ -5832,7 +5440,7 @@ type HeartbeatReply struct {
 
 func (x *HeartbeatReply) Reset() {
 	*x = HeartbeatReply{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[50]
+	mi := &file_lockstep_v1_client_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5844,7 +5452,7 @@ func (x *HeartbeatReply) String() string {
 func (*HeartbeatReply) ProtoMessage() {}
 
 func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[50]
+	mi := &file_lockstep_v1_client_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5857,7 +5465,7 @@ func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatReply.ProtoReflect.Descriptor instead.
 func (*HeartbeatReply) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{50}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *HeartbeatReply) GetResults() []*HeartbeatResult {
@@ -5882,17 +5490,13 @@ type HeartbeatResult struct {
 	GraceNs int64                  `protobuf:"varint,4,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`
 	// Log position of the last change to the session's grants.
 	GrantsPosition *Position `protobuf:"bytes,5,opt,name=grants_position,json=grantsPosition,proto3" json:"grants_position,omitempty"`
-	TtlVersion     uint64    `protobuf:"varint,41,opt,name=ttl_version,json=ttlVersion,proto3" json:"ttl_version,omitempty"`
-	// The TTL to which the service asks the client to return, or 0 if it does not ask.
-	OfferedTtlNs   int64 `protobuf:"varint,42,opt,name=offered_ttl_ns,json=offeredTtlNs,proto3" json:"offered_ttl_ns,omitempty"`
-	OfferedGraceNs int64 `protobuf:"varint,43,opt,name=offered_grace_ns,json=offeredGraceNs,proto3" json:"offered_grace_ns,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *HeartbeatResult) Reset() {
 	*x = HeartbeatResult{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[51]
+	mi := &file_lockstep_v1_client_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5904,7 +5508,7 @@ func (x *HeartbeatResult) String() string {
 func (*HeartbeatResult) ProtoMessage() {}
 
 func (x *HeartbeatResult) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[51]
+	mi := &file_lockstep_v1_client_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5917,7 +5521,7 @@ func (x *HeartbeatResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResult.ProtoReflect.Descriptor instead.
 func (*HeartbeatResult) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{51}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *HeartbeatResult) GetSession() uint64 {
@@ -5955,27 +5559,6 @@ func (x *HeartbeatResult) GetGrantsPosition() *Position {
 	return nil
 }
 
-func (x *HeartbeatResult) GetTtlVersion() uint64 {
-	if x != nil {
-		return x.TtlVersion
-	}
-	return 0
-}
-
-func (x *HeartbeatResult) GetOfferedTtlNs() int64 {
-	if x != nil {
-		return x.OfferedTtlNs
-	}
-	return 0
-}
-
-func (x *HeartbeatResult) GetOfferedGraceNs() int64 {
-	if x != nil {
-		return x.OfferedGraceNs
-	}
-	return 0
-}
-
 // WatchRequest starts or stops a watch on this stream.
 type WatchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -5991,7 +5574,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[52]
+	mi := &file_lockstep_v1_client_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6003,7 +5586,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[52]
+	mi := &file_lockstep_v1_client_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6016,7 +5599,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{52}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *WatchRequest) GetBody() isWatchRequest_Body {
@@ -6085,7 +5668,7 @@ type ConfirmWatches struct {
 
 func (x *ConfirmWatches) Reset() {
 	*x = ConfirmWatches{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[53]
+	mi := &file_lockstep_v1_client_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6097,7 +5680,7 @@ func (x *ConfirmWatches) String() string {
 func (*ConfirmWatches) ProtoMessage() {}
 
 func (x *ConfirmWatches) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[53]
+	mi := &file_lockstep_v1_client_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6110,7 +5693,7 @@ func (x *ConfirmWatches) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmWatches.ProtoReflect.Descriptor instead.
 func (*ConfirmWatches) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{53}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{49}
 }
 
 type StartWatch struct {
@@ -6134,7 +5717,7 @@ type StartWatch struct {
 
 func (x *StartWatch) Reset() {
 	*x = StartWatch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[54]
+	mi := &file_lockstep_v1_client_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6146,7 +5729,7 @@ func (x *StartWatch) String() string {
 func (*StartWatch) ProtoMessage() {}
 
 func (x *StartWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[54]
+	mi := &file_lockstep_v1_client_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6159,7 +5742,7 @@ func (x *StartWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartWatch.ProtoReflect.Descriptor instead.
 func (*StartWatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{54}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *StartWatch) GetWatch() uint64 {
@@ -6213,7 +5796,7 @@ type StopWatch struct {
 
 func (x *StopWatch) Reset() {
 	*x = StopWatch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[55]
+	mi := &file_lockstep_v1_client_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6225,7 +5808,7 @@ func (x *StopWatch) String() string {
 func (*StopWatch) ProtoMessage() {}
 
 func (x *StopWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[55]
+	mi := &file_lockstep_v1_client_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6238,7 +5821,7 @@ func (x *StopWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWatch.ProtoReflect.Descriptor instead.
 func (*StopWatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{55}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *StopWatch) GetWatch() uint64 {
@@ -6266,7 +5849,7 @@ type WatchFrame struct {
 
 func (x *WatchFrame) Reset() {
 	*x = WatchFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[56]
+	mi := &file_lockstep_v1_client_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6278,7 +5861,7 @@ func (x *WatchFrame) String() string {
 func (*WatchFrame) ProtoMessage() {}
 
 func (x *WatchFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[56]
+	mi := &file_lockstep_v1_client_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6291,7 +5874,7 @@ func (x *WatchFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchFrame.ProtoReflect.Descriptor instead.
 func (*WatchFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{56}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *WatchFrame) GetWatch() uint64 {
@@ -6418,7 +6001,7 @@ type WatchConfirmed struct {
 
 func (x *WatchConfirmed) Reset() {
 	*x = WatchConfirmed{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[57]
+	mi := &file_lockstep_v1_client_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6430,7 +6013,7 @@ func (x *WatchConfirmed) String() string {
 func (*WatchConfirmed) ProtoMessage() {}
 
 func (x *WatchConfirmed) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[57]
+	mi := &file_lockstep_v1_client_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6443,7 +6026,7 @@ func (x *WatchConfirmed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchConfirmed.ProtoReflect.Descriptor instead.
 func (*WatchConfirmed) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{57}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *WatchConfirmed) GetAclVersion() uint64 {
@@ -6464,7 +6047,7 @@ type WatchStarted struct {
 
 func (x *WatchStarted) Reset() {
 	*x = WatchStarted{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[58]
+	mi := &file_lockstep_v1_client_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6476,7 +6059,7 @@ func (x *WatchStarted) String() string {
 func (*WatchStarted) ProtoMessage() {}
 
 func (x *WatchStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[58]
+	mi := &file_lockstep_v1_client_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6489,7 +6072,7 @@ func (x *WatchStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchStarted.ProtoReflect.Descriptor instead.
 func (*WatchStarted) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *WatchStarted) GetPosition() *Position {
@@ -6517,7 +6100,7 @@ type WatchEvents struct {
 
 func (x *WatchEvents) Reset() {
 	*x = WatchEvents{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[59]
+	mi := &file_lockstep_v1_client_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6529,7 +6112,7 @@ func (x *WatchEvents) String() string {
 func (*WatchEvents) ProtoMessage() {}
 
 func (x *WatchEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[59]
+	mi := &file_lockstep_v1_client_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6542,7 +6125,7 @@ func (x *WatchEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEvents.ProtoReflect.Descriptor instead.
 func (*WatchEvents) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{59}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *WatchEvents) GetEvents() []*Event {
@@ -6574,7 +6157,7 @@ type WatchEnded struct {
 
 func (x *WatchEnded) Reset() {
 	*x = WatchEnded{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[60]
+	mi := &file_lockstep_v1_client_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6586,7 +6169,7 @@ func (x *WatchEnded) String() string {
 func (*WatchEnded) ProtoMessage() {}
 
 func (x *WatchEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[60]
+	mi := &file_lockstep_v1_client_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6599,7 +6182,7 @@ func (x *WatchEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEnded.ProtoReflect.Descriptor instead.
 func (*WatchEnded) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *WatchEnded) GetReason() WatchEnded_Reason {
@@ -6650,7 +6233,7 @@ type SessionEvents struct {
 
 func (x *SessionEvents) Reset() {
 	*x = SessionEvents{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[61]
+	mi := &file_lockstep_v1_client_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6662,7 +6245,7 @@ func (x *SessionEvents) String() string {
 func (*SessionEvents) ProtoMessage() {}
 
 func (x *SessionEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[61]
+	mi := &file_lockstep_v1_client_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6675,7 +6258,7 @@ func (x *SessionEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionEvents.ProtoReflect.Descriptor instead.
 func (*SessionEvents) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{61}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SessionEvents) GetSession() uint64 {
@@ -6711,7 +6294,7 @@ type Consistency struct {
 
 func (x *Consistency) Reset() {
 	*x = Consistency{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	mi := &file_lockstep_v1_client_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6723,7 +6306,7 @@ func (x *Consistency) String() string {
 func (*Consistency) ProtoMessage() {}
 
 func (x *Consistency) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	mi := &file_lockstep_v1_client_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6736,7 +6319,7 @@ func (x *Consistency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consistency.ProtoReflect.Descriptor instead.
 func (*Consistency) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Consistency) GetStaleNs() int64 {
@@ -6767,7 +6350,7 @@ type ReadInfo struct {
 
 func (x *ReadInfo) Reset() {
 	*x = ReadInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	mi := &file_lockstep_v1_client_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6779,7 +6362,7 @@ func (x *ReadInfo) String() string {
 func (*ReadInfo) ProtoMessage() {}
 
 func (x *ReadInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	mi := &file_lockstep_v1_client_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6792,7 +6375,7 @@ func (x *ReadInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadInfo.ProtoReflect.Descriptor instead.
 func (*ReadInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{63}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ReadInfo) GetNode() string {
@@ -6856,7 +6439,7 @@ type ClockMark struct {
 
 func (x *ClockMark) Reset() {
 	*x = ClockMark{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[64]
+	mi := &file_lockstep_v1_client_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6868,7 +6451,7 @@ func (x *ClockMark) String() string {
 func (*ClockMark) ProtoMessage() {}
 
 func (x *ClockMark) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[64]
+	mi := &file_lockstep_v1_client_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6881,7 +6464,7 @@ func (x *ClockMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockMark.ProtoReflect.Descriptor instead.
 func (*ClockMark) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{64}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ClockMark) GetLogTimeNs() uint64 {
@@ -6915,7 +6498,7 @@ type ListLocks struct {
 
 func (x *ListLocks) Reset() {
 	*x = ListLocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[65]
+	mi := &file_lockstep_v1_client_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6927,7 +6510,7 @@ func (x *ListLocks) String() string {
 func (*ListLocks) ProtoMessage() {}
 
 func (x *ListLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[65]
+	mi := &file_lockstep_v1_client_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6940,7 +6523,7 @@ func (x *ListLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
 func (*ListLocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ListLocks) GetPrefix() string {
@@ -7000,7 +6583,7 @@ type LockSearch struct {
 
 func (x *LockSearch) Reset() {
 	*x = LockSearch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7012,7 +6595,7 @@ func (x *LockSearch) String() string {
 func (*LockSearch) ProtoMessage() {}
 
 func (x *LockSearch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7025,7 +6608,7 @@ func (x *LockSearch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockSearch.ProtoReflect.Descriptor instead.
 func (*LockSearch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *LockSearch) GetPath() string {
@@ -7085,7 +6668,7 @@ type LockList struct {
 
 func (x *LockList) Reset() {
 	*x = LockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7097,7 +6680,7 @@ func (x *LockList) String() string {
 func (*LockList) ProtoMessage() {}
 
 func (x *LockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7110,7 +6693,7 @@ func (x *LockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockList.ProtoReflect.Descriptor instead.
 func (*LockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *LockList) GetLocks() []*Lock {
@@ -7164,7 +6747,7 @@ type ListSessions struct {
 
 func (x *ListSessions) Reset() {
 	*x = ListSessions{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7176,7 +6759,7 @@ func (x *ListSessions) String() string {
 func (*ListSessions) ProtoMessage() {}
 
 func (x *ListSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7189,7 +6772,7 @@ func (x *ListSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessions.ProtoReflect.Descriptor instead.
 func (*ListSessions) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ListSessions) GetConsistency() *Consistency {
@@ -7249,7 +6832,7 @@ type SessionSearch struct {
 
 func (x *SessionSearch) Reset() {
 	*x = SessionSearch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7261,7 +6844,7 @@ func (x *SessionSearch) String() string {
 func (*SessionSearch) ProtoMessage() {}
 
 func (x *SessionSearch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7274,7 +6857,7 @@ func (x *SessionSearch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionSearch.ProtoReflect.Descriptor instead.
 func (*SessionSearch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SessionSearch) GetClient() string {
@@ -7325,7 +6908,7 @@ type SessionList struct {
 
 func (x *SessionList) Reset() {
 	*x = SessionList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7337,7 +6920,7 @@ func (x *SessionList) String() string {
 func (*SessionList) ProtoMessage() {}
 
 func (x *SessionList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7350,7 +6933,7 @@ func (x *SessionList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionList.ProtoReflect.Descriptor instead.
 func (*SessionList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SessionList) GetSessions() []*SessionInfo {
@@ -7395,7 +6978,7 @@ type ListWaiters struct {
 
 func (x *ListWaiters) Reset() {
 	*x = ListWaiters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7407,7 +6990,7 @@ func (x *ListWaiters) String() string {
 func (*ListWaiters) ProtoMessage() {}
 
 func (x *ListWaiters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7420,7 +7003,7 @@ func (x *ListWaiters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaiters.ProtoReflect.Descriptor instead.
 func (*ListWaiters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListWaiters) GetPrefix() string {
@@ -7469,7 +7052,7 @@ type WaiterList struct {
 
 func (x *WaiterList) Reset() {
 	*x = WaiterList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7481,7 +7064,7 @@ func (x *WaiterList) String() string {
 func (*WaiterList) ProtoMessage() {}
 
 func (x *WaiterList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7494,7 +7077,7 @@ func (x *WaiterList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaiterList.ProtoReflect.Descriptor instead.
 func (*WaiterList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *WaiterList) GetWaiters() []*Waiter {
@@ -7537,7 +7120,7 @@ type SetRules struct {
 
 func (x *SetRules) Reset() {
 	*x = SetRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7549,7 +7132,7 @@ func (x *SetRules) String() string {
 func (*SetRules) ProtoMessage() {}
 
 func (x *SetRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7562,7 +7145,7 @@ func (x *SetRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRules.ProtoReflect.Descriptor instead.
 func (*SetRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *SetRules) GetHeader() *RequestHeader {
@@ -7633,7 +7216,7 @@ type ListRules struct {
 
 func (x *ListRules) Reset() {
 	*x = ListRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7645,7 +7228,7 @@ func (x *ListRules) String() string {
 func (*ListRules) ProtoMessage() {}
 
 func (x *ListRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7658,7 +7241,7 @@ func (x *ListRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRules.ProtoReflect.Descriptor instead.
 func (*ListRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListRules) GetPath() string {
@@ -7685,7 +7268,7 @@ type RuleList struct {
 
 func (x *RuleList) Reset() {
 	*x = RuleList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7697,7 +7280,7 @@ func (x *RuleList) String() string {
 func (*RuleList) ProtoMessage() {}
 
 func (x *RuleList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7710,7 +7293,7 @@ func (x *RuleList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleList.ProtoReflect.Descriptor instead.
 func (*RuleList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RuleList) GetRules() []*Rules {
@@ -7737,7 +7320,7 @@ type ListDeadlocks struct {
 
 func (x *ListDeadlocks) Reset() {
 	*x = ListDeadlocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7749,7 +7332,7 @@ func (x *ListDeadlocks) String() string {
 func (*ListDeadlocks) ProtoMessage() {}
 
 func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7762,7 +7345,7 @@ func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocks.ProtoReflect.Descriptor instead.
 func (*ListDeadlocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ListDeadlocks) GetConsistency() *Consistency {
@@ -7782,7 +7365,7 @@ type DeadlockList struct {
 
 func (x *DeadlockList) Reset() {
 	*x = DeadlockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7794,7 +7377,7 @@ func (x *DeadlockList) String() string {
 func (*DeadlockList) ProtoMessage() {}
 
 func (x *DeadlockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7807,7 +7390,7 @@ func (x *DeadlockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadlockList.ProtoReflect.Descriptor instead.
 func (*DeadlockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DeadlockList) GetDeadlocks() []*Deadlock {
@@ -7838,7 +7421,7 @@ type GetWaitGraph struct {
 
 func (x *GetWaitGraph) Reset() {
 	*x = GetWaitGraph{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7850,7 +7433,7 @@ func (x *GetWaitGraph) String() string {
 func (*GetWaitGraph) ProtoMessage() {}
 
 func (x *GetWaitGraph) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7863,7 +7446,7 @@ func (x *GetWaitGraph) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWaitGraph.ProtoReflect.Descriptor instead.
 func (*GetWaitGraph) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *GetWaitGraph) GetPrefix() string {
@@ -7907,7 +7490,7 @@ type WaitGraph struct {
 
 func (x *WaitGraph) Reset() {
 	*x = WaitGraph{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7919,7 +7502,7 @@ func (x *WaitGraph) String() string {
 func (*WaitGraph) ProtoMessage() {}
 
 func (x *WaitGraph) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7932,7 +7515,7 @@ func (x *WaitGraph) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitGraph.ProtoReflect.Descriptor instead.
 func (*WaitGraph) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *WaitGraph) GetRoots() []*BlockingLock {
@@ -8001,7 +7584,7 @@ type BlockingLock struct {
 
 func (x *BlockingLock) Reset() {
 	*x = BlockingLock{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8013,7 +7596,7 @@ func (x *BlockingLock) String() string {
 func (*BlockingLock) ProtoMessage() {}
 
 func (x *BlockingLock) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8026,7 +7609,7 @@ func (x *BlockingLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockingLock.ProtoReflect.Descriptor instead.
 func (*BlockingLock) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *BlockingLock) GetPath() string {
@@ -8121,7 +7704,7 @@ type BlockedRequest struct {
 
 func (x *BlockedRequest) Reset() {
 	*x = BlockedRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8133,7 +7716,7 @@ func (x *BlockedRequest) String() string {
 func (*BlockedRequest) ProtoMessage() {}
 
 func (x *BlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8146,7 +7729,7 @@ func (x *BlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedRequest.ProtoReflect.Descriptor instead.
 func (*BlockedRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *BlockedRequest) GetWaiter() *Waiter {
@@ -8192,7 +7775,7 @@ type Explain struct {
 
 func (x *Explain) Reset() {
 	*x = Explain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8204,7 +7787,7 @@ func (x *Explain) String() string {
 func (*Explain) ProtoMessage() {}
 
 func (x *Explain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8217,7 +7800,7 @@ func (x *Explain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explain.ProtoReflect.Descriptor instead.
 func (*Explain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Explain) GetPath() string {
@@ -8265,7 +7848,7 @@ type Explanation struct {
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8277,7 +7860,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8290,7 +7873,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Explanation) GetLock() *Lock {
@@ -8354,7 +7937,7 @@ type Description struct {
 
 func (x *Description) Reset() {
 	*x = Description{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8366,7 +7949,7 @@ func (x *Description) String() string {
 func (*Description) ProtoMessage() {}
 
 func (x *Description) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8379,7 +7962,7 @@ func (x *Description) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Description.ProtoReflect.Descriptor instead.
 func (*Description) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Description) GetSummary() string {
@@ -8428,7 +8011,7 @@ type Advice struct {
 
 func (x *Advice) Reset() {
 	*x = Advice{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8440,7 +8023,7 @@ func (x *Advice) String() string {
 func (*Advice) ProtoMessage() {}
 
 func (x *Advice) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8453,7 +8036,7 @@ func (x *Advice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advice.ProtoReflect.Descriptor instead.
 func (*Advice) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Advice) GetCommand() string {
@@ -8484,7 +8067,7 @@ type ExplainedWaiter struct {
 
 func (x *ExplainedWaiter) Reset() {
 	*x = ExplainedWaiter{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8496,7 +8079,7 @@ func (x *ExplainedWaiter) String() string {
 func (*ExplainedWaiter) ProtoMessage() {}
 
 func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8509,7 +8092,7 @@ func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedWaiter.ProtoReflect.Descriptor instead.
 func (*ExplainedWaiter) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ExplainedWaiter) GetWaiter() *Waiter {
@@ -8550,11 +8133,8 @@ type InTheWay struct {
 	Mode   Mode   `protobuf:"varint,2,opt,name=mode,proto3,enum=lockstep.v1.Mode" json:"mode,omitempty"`
 	Holder *Grant `protobuf:"bytes,3,opt,name=holder,proto3" json:"holder,omitempty"`
 	// The lock for which the holder itself waits, or empty.
-	WaitsFor string `protobuf:"bytes,4,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
-	// Until this log time, the grants of the holder's session cannot be weakened, because another
-	// process has taken the session over. 0 if there is no such wait.
-	TakeoverWaitNs uint64     `protobuf:"varint,5,opt,name=takeover_wait_ns,json=takeoverWaitNs,proto3" json:"takeover_wait_ns,omitempty"`
-	LockDelay      *LockDelay `protobuf:"bytes,6,opt,name=lock_delay,json=lockDelay,proto3" json:"lock_delay,omitempty"`
+	WaitsFor  string     `protobuf:"bytes,4,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	LockDelay *LockDelay `protobuf:"bytes,6,opt,name=lock_delay,json=lockDelay,proto3" json:"lock_delay,omitempty"`
 	// The first waiter ahead of the request at that lock.
 	Ahead *Waiter `protobuf:"bytes,7,opt,name=ahead,proto3" json:"ahead,omitempty"`
 	// The request for waits_for belongs to a session that is nested in the holder.
@@ -8565,7 +8145,7 @@ type InTheWay struct {
 
 func (x *InTheWay) Reset() {
 	*x = InTheWay{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8577,7 +8157,7 @@ func (x *InTheWay) String() string {
 func (*InTheWay) ProtoMessage() {}
 
 func (x *InTheWay) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8590,7 +8170,7 @@ func (x *InTheWay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InTheWay.ProtoReflect.Descriptor instead.
 func (*InTheWay) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *InTheWay) GetPath() string {
@@ -8619,13 +8199,6 @@ func (x *InTheWay) GetWaitsFor() string {
 		return x.WaitsFor
 	}
 	return ""
-}
-
-func (x *InTheWay) GetTakeoverWaitNs() uint64 {
-	if x != nil {
-		return x.TakeoverWaitNs
-	}
-	return 0
 }
 
 func (x *InTheWay) GetLockDelay() *LockDelay {
@@ -8662,7 +8235,7 @@ type GetACL struct {
 
 func (x *GetACL) Reset() {
 	*x = GetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8674,7 +8247,7 @@ func (x *GetACL) String() string {
 func (*GetACL) ProtoMessage() {}
 
 func (x *GetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8687,7 +8260,7 @@ func (x *GetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACL.ProtoReflect.Descriptor instead.
 func (*GetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *GetACL) GetConsistency() *Consistency {
@@ -8728,7 +8301,7 @@ type ACL struct {
 
 func (x *ACL) Reset() {
 	*x = ACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8740,7 +8313,7 @@ func (x *ACL) String() string {
 func (*ACL) ProtoMessage() {}
 
 func (x *ACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8753,7 +8326,7 @@ func (x *ACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACL.ProtoReflect.Descriptor instead.
 func (*ACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ACL) GetRules() []*AccessRule {
@@ -8846,7 +8419,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8858,7 +8431,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8871,7 +8444,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Usage) GetPrincipal() string {
@@ -8975,7 +8548,7 @@ type ListLeftovers struct {
 
 func (x *ListLeftovers) Reset() {
 	*x = ListLeftovers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8987,7 +8560,7 @@ func (x *ListLeftovers) String() string {
 func (*ListLeftovers) ProtoMessage() {}
 
 func (x *ListLeftovers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9000,7 +8573,7 @@ func (x *ListLeftovers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftovers.ProtoReflect.Descriptor instead.
 func (*ListLeftovers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ListLeftovers) GetPrefix() string {
@@ -9049,7 +8622,7 @@ type LeftoverList struct {
 
 func (x *LeftoverList) Reset() {
 	*x = LeftoverList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9061,7 +8634,7 @@ func (x *LeftoverList) String() string {
 func (*LeftoverList) ProtoMessage() {}
 
 func (x *LeftoverList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9074,7 +8647,7 @@ func (x *LeftoverList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftoverList.ProtoReflect.Descriptor instead.
 func (*LeftoverList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *LeftoverList) GetLeftovers() []*Leftover {
@@ -9111,7 +8684,7 @@ type Leftover struct {
 
 func (x *Leftover) Reset() {
 	*x = Leftover{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9123,7 +8696,7 @@ func (x *Leftover) String() string {
 func (*Leftover) ProtoMessage() {}
 
 func (x *Leftover) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9136,7 +8709,7 @@ func (x *Leftover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leftover.ProtoReflect.Descriptor instead.
 func (*Leftover) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Leftover) GetPath() string {
@@ -9181,7 +8754,7 @@ type AccessRule struct {
 
 func (x *AccessRule) Reset() {
 	*x = AccessRule{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9193,7 +8766,7 @@ func (x *AccessRule) String() string {
 func (*AccessRule) ProtoMessage() {}
 
 func (x *AccessRule) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9206,7 +8779,7 @@ func (x *AccessRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRule.ProtoReflect.Descriptor instead.
 func (*AccessRule) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *AccessRule) GetPrincipal() string {
@@ -9252,7 +8825,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9264,7 +8837,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9277,7 +8850,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Quota) GetPrincipal() string {
@@ -9351,7 +8924,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9363,7 +8936,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9376,7 +8949,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *RevokedCertificate) GetPrincipal() string {
@@ -9423,7 +8996,7 @@ type Password struct {
 
 func (x *Password) Reset() {
 	*x = Password{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9435,7 +9008,7 @@ func (x *Password) String() string {
 func (*Password) ProtoMessage() {}
 
 func (x *Password) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9448,7 +9021,7 @@ func (x *Password) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Password.ProtoReflect.Descriptor instead.
 func (*Password) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Password) GetId() string {
@@ -9525,7 +9098,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9537,7 +9110,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9550,7 +9123,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SetACL) GetHeader() *RequestHeader {
@@ -9597,7 +9170,7 @@ type ListMembers struct {
 
 func (x *ListMembers) Reset() {
 	*x = ListMembers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9609,7 +9182,7 @@ func (x *ListMembers) String() string {
 func (*ListMembers) ProtoMessage() {}
 
 func (x *ListMembers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9622,7 +9195,7 @@ func (x *ListMembers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembers.ProtoReflect.Descriptor instead.
 func (*ListMembers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
 }
 
 // ChangeMember changes the members of the cluster. The response is MemberList. Sending it twice is
@@ -9647,7 +9220,7 @@ type ChangeMember struct {
 
 func (x *ChangeMember) Reset() {
 	*x = ChangeMember{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9659,7 +9232,7 @@ func (x *ChangeMember) String() string {
 func (*ChangeMember) ProtoMessage() {}
 
 func (x *ChangeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9672,7 +9245,7 @@ func (x *ChangeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMember.ProtoReflect.Descriptor instead.
 func (*ChangeMember) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ChangeMember) GetChange() ChangeMember_Change {
@@ -9726,7 +9299,7 @@ type MemberList struct {
 
 func (x *MemberList) Reset() {
 	*x = MemberList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9738,7 +9311,7 @@ func (x *MemberList) String() string {
 func (*MemberList) ProtoMessage() {}
 
 func (x *MemberList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9751,7 +9324,7 @@ func (x *MemberList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberList.ProtoReflect.Descriptor instead.
 func (*MemberList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *MemberList) GetMembers() []*MemberInfo {
@@ -9781,7 +9354,7 @@ type MemberInfo struct {
 
 func (x *MemberInfo) Reset() {
 	*x = MemberInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9793,7 +9366,7 @@ func (x *MemberInfo) String() string {
 func (*MemberInfo) ProtoMessage() {}
 
 func (x *MemberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9806,7 +9379,7 @@ func (x *MemberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberInfo.ProtoReflect.Descriptor instead.
 func (*MemberInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *MemberInfo) GetMember() *Member {
@@ -9877,7 +9450,7 @@ type ListHistory struct {
 
 func (x *ListHistory) Reset() {
 	*x = ListHistory{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9889,7 +9462,7 @@ func (x *ListHistory) String() string {
 func (*ListHistory) ProtoMessage() {}
 
 func (x *ListHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9902,7 +9475,7 @@ func (x *ListHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistory.ProtoReflect.Descriptor instead.
 func (*ListHistory) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ListHistory) GetPrefix() string {
@@ -9976,7 +9549,7 @@ type HistoryPosition struct {
 
 func (x *HistoryPosition) Reset() {
 	*x = HistoryPosition{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9988,7 +9561,7 @@ func (x *HistoryPosition) String() string {
 func (*HistoryPosition) ProtoMessage() {}
 
 func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10001,7 +9574,7 @@ func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPosition.ProtoReflect.Descriptor instead.
 func (*HistoryPosition) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *HistoryPosition) GetEpoch() uint64 {
@@ -10050,7 +9623,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10062,7 +9635,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10075,7 +9648,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *History) GetRecords() [][]byte {
@@ -10124,7 +9697,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10136,7 +9709,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10149,7 +9722,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *HistorySource) GetNode() string {
@@ -10189,7 +9762,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10201,7 +9774,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10214,7 +9787,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *HistoryGap) GetAfter() *HistoryPosition {
@@ -10276,7 +9849,7 @@ type GetCluster struct {
 
 func (x *GetCluster) Reset() {
 	*x = GetCluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10288,7 +9861,7 @@ func (x *GetCluster) String() string {
 func (*GetCluster) ProtoMessage() {}
 
 func (x *GetCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10301,7 +9874,7 @@ func (x *GetCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCluster.ProtoReflect.Descriptor instead.
 func (*GetCluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
 }
 
 type Cluster struct {
@@ -10320,7 +9893,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10332,7 +9905,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10345,7 +9918,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Cluster) GetName() string {
@@ -10392,7 +9965,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10404,7 +9977,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10417,7 +9990,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
 }
 
 type Status struct {
@@ -10449,8 +10022,6 @@ type Status struct {
 	UptimeNs    int64  `protobuf:"varint,21,opt,name=uptime_ns,json=uptimeNs,proto3" json:"uptime_ns,omitempty"`
 	// Number of locks that have a value.
 	Values uint64 `protobuf:"varint,30,opt,name=values,proto3" json:"values,omitempty"`
-	// On the leader: the longest time that it recently took to acknowledge a heartbeat.
-	BehindNs int64 `protobuf:"varint,40,opt,name=behind_ns,json=behindNs,proto3" json:"behind_ns,omitempty"`
 	// The cluster's random ID. Empty while the node does not belong to a cluster.
 	ClusterId string `protobuf:"bytes,41,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// Why the node does not take part in its cluster yet, or empty if it does.
@@ -10497,7 +10068,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10509,7 +10080,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10522,7 +10093,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Status) GetNode() string {
@@ -10679,13 +10250,6 @@ func (x *Status) GetValues() uint64 {
 	return 0
 }
 
-func (x *Status) GetBehindNs() int64 {
-	if x != nil {
-		return x.BehindNs
-	}
-	return 0
-}
-
 func (x *Status) GetClusterId() string {
 	if x != nil {
 		return x.ClusterId
@@ -10833,7 +10397,7 @@ type SplitBrain struct {
 
 func (x *SplitBrain) Reset() {
 	*x = SplitBrain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10845,7 +10409,7 @@ func (x *SplitBrain) String() string {
 func (*SplitBrain) ProtoMessage() {}
 
 func (x *SplitBrain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10858,7 +10422,7 @@ func (x *SplitBrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitBrain.ProtoReflect.Descriptor instead.
 func (*SplitBrain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *SplitBrain) GetKind() string {
@@ -10894,7 +10458,7 @@ type Distance struct {
 
 func (x *Distance) Reset() {
 	*x = Distance{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10906,7 +10470,7 @@ func (x *Distance) String() string {
 func (*Distance) ProtoMessage() {}
 
 func (x *Distance) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10919,7 +10483,7 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distance.ProtoReflect.Descriptor instead.
 func (*Distance) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Distance) GetNode() string {
@@ -10955,7 +10519,7 @@ type Certificates struct {
 
 func (x *Certificates) Reset() {
 	*x = Certificates{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10967,7 +10531,7 @@ func (x *Certificates) String() string {
 func (*Certificates) ProtoMessage() {}
 
 func (x *Certificates) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10980,7 +10544,7 @@ func (x *Certificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificates.ProtoReflect.Descriptor instead.
 func (*Certificates) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Certificates) GetNotAfterS() int64 {
@@ -11035,7 +10599,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11047,7 +10611,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11060,7 +10624,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Authority) GetId() string {
@@ -11111,7 +10675,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11123,7 +10687,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11136,7 +10700,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ScheduledBackups) GetDirectory() string {
@@ -11200,7 +10764,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11212,7 +10776,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11225,7 +10789,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *BackupRequest) GetReport() bool {
@@ -11249,7 +10813,7 @@ type BackupFrame struct {
 
 func (x *BackupFrame) Reset() {
 	*x = BackupFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11261,7 +10825,7 @@ func (x *BackupFrame) String() string {
 func (*BackupFrame) ProtoMessage() {}
 
 func (x *BackupFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11274,7 +10838,7 @@ func (x *BackupFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupFrame.ProtoReflect.Descriptor instead.
 func (*BackupFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *BackupFrame) GetBody() isBackupFrame_Body {
@@ -11346,7 +10910,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11358,7 +10922,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11371,7 +10935,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *FollowRequest) GetSession() uint64 {
@@ -11402,7 +10966,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11414,7 +10978,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11427,7 +10991,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *FollowResponse) GetBody() isFollowResponse_Body {
@@ -11496,7 +11060,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11508,7 +11072,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11521,7 +11085,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -11540,7 +11104,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11552,7 +11116,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11565,100 +11129,12 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
 	if x != nil {
 		return x.SessionBound
-	}
-	return nil
-}
-
-type TakeOverSessionResponse struct {
-	state            protoimpl.MessageState `protogen:"open.v1"`
-	SessionTakenOver *SessionTakenOver      `protobuf:"bytes,6,opt,name=session_taken_over,json=sessionTakenOver,proto3" json:"session_taken_over,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
-}
-
-func (x *TakeOverSessionResponse) Reset() {
-	*x = TakeOverSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *TakeOverSessionResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*TakeOverSessionResponse) ProtoMessage() {}
-
-func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use TakeOverSessionResponse.ProtoReflect.Descriptor instead.
-func (*TakeOverSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
-}
-
-func (x *TakeOverSessionResponse) GetSessionTakenOver() *SessionTakenOver {
-	if x != nil {
-		return x.SessionTakenOver
-	}
-	return nil
-}
-
-type LeaveSessionResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *LeaveSessionResponse) Reset() {
-	*x = LeaveSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *LeaveSessionResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*LeaveSessionResponse) ProtoMessage() {}
-
-func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use LeaveSessionResponse.ProtoReflect.Descriptor instead.
-func (*LeaveSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
-}
-
-func (x *LeaveSessionResponse) GetDone() *Done {
-	if x != nil {
-		return x.Done
 	}
 	return nil
 }
@@ -11672,7 +11148,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11684,7 +11160,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11697,7 +11173,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -11716,7 +11192,7 @@ type SendHeartbeatsResponse struct {
 
 func (x *SendHeartbeatsResponse) Reset() {
 	*x = SendHeartbeatsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11728,7 +11204,7 @@ func (x *SendHeartbeatsResponse) String() string {
 func (*SendHeartbeatsResponse) ProtoMessage() {}
 
 func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11741,56 +11217,12 @@ func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
 func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
 	if x != nil {
 		return x.HeartbeatReply
-	}
-	return nil
-}
-
-type ShortenTTLResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ShortenTTLResponse) Reset() {
-	*x = ShortenTTLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ShortenTTLResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ShortenTTLResponse) ProtoMessage() {}
-
-func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ShortenTTLResponse.ProtoReflect.Descriptor instead.
-func (*ShortenTTLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
-}
-
-func (x *ShortenTTLResponse) GetDone() *Done {
-	if x != nil {
-		return x.Done
 	}
 	return nil
 }
@@ -11804,7 +11236,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11816,7 +11248,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11829,7 +11261,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -11848,7 +11280,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11860,7 +11292,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11873,7 +11305,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -11896,7 +11328,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11908,7 +11340,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11921,7 +11353,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -11978,7 +11410,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11990,7 +11422,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12003,7 +11435,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -12056,7 +11488,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12068,7 +11500,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12081,7 +11513,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ExtendResponse) GetGranted() *Granted {
@@ -12100,7 +11532,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12112,7 +11544,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12125,7 +11557,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -12144,7 +11576,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12156,7 +11588,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[134]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12169,7 +11601,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -12188,7 +11620,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12200,7 +11632,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[135]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12213,7 +11645,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -12232,7 +11664,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12244,7 +11676,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[136]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12257,7 +11689,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -12276,7 +11708,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12288,7 +11720,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[137]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12301,7 +11733,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -12320,7 +11752,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12332,7 +11764,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[138]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12345,7 +11777,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -12364,7 +11796,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12376,7 +11808,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[139]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12389,7 +11821,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -12408,7 +11840,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12420,7 +11852,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[140]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12433,7 +11865,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -12452,7 +11884,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12464,7 +11896,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[141]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12477,7 +11909,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -12496,7 +11928,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12508,7 +11940,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[142]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12521,7 +11953,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -12540,7 +11972,7 @@ type ListLeftoversResponse struct {
 
 func (x *ListLeftoversResponse) Reset() {
 	*x = ListLeftoversResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12552,7 +11984,7 @@ func (x *ListLeftoversResponse) String() string {
 func (*ListLeftoversResponse) ProtoMessage() {}
 
 func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[143]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12565,7 +11997,7 @@ func (x *ListLeftoversResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftoversResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftoversResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListLeftoversResponse) GetLeftoverList() *LeftoverList {
@@ -12584,7 +12016,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12596,7 +12028,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[144]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12609,7 +12041,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -12628,7 +12060,7 @@ type GetWaitGraphResponse struct {
 
 func (x *GetWaitGraphResponse) Reset() {
 	*x = GetWaitGraphResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12640,7 +12072,7 @@ func (x *GetWaitGraphResponse) String() string {
 func (*GetWaitGraphResponse) ProtoMessage() {}
 
 func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[145]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12653,7 +12085,7 @@ func (x *GetWaitGraphResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWaitGraphResponse.ProtoReflect.Descriptor instead.
 func (*GetWaitGraphResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *GetWaitGraphResponse) GetWaitGraph() *WaitGraph {
@@ -12672,7 +12104,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12684,7 +12116,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[146]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12697,7 +12129,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -12716,7 +12148,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12728,7 +12160,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[147]
+	mi := &file_lockstep_v1_client_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12741,7 +12173,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -12760,7 +12192,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12772,7 +12204,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[148]
+	mi := &file_lockstep_v1_client_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12785,7 +12217,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -12804,7 +12236,7 @@ type GetClusterResponse struct {
 
 func (x *GetClusterResponse) Reset() {
 	*x = GetClusterResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12816,7 +12248,7 @@ func (x *GetClusterResponse) String() string {
 func (*GetClusterResponse) ProtoMessage() {}
 
 func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[149]
+	mi := &file_lockstep_v1_client_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12829,7 +12261,7 @@ func (x *GetClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *GetClusterResponse) GetCluster() *Cluster {
@@ -12848,7 +12280,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12860,7 +12292,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[150]
+	mi := &file_lockstep_v1_client_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12873,7 +12305,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -12892,7 +12324,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12904,7 +12336,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[151]
+	mi := &file_lockstep_v1_client_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12917,7 +12349,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -12936,7 +12368,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12948,7 +12380,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[152]
+	mi := &file_lockstep_v1_client_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12961,7 +12393,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -12980,7 +12412,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12992,7 +12424,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[153]
+	mi := &file_lockstep_v1_client_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13005,7 +12437,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -13024,7 +12456,7 @@ type GetRoutesResponse struct {
 
 func (x *GetRoutesResponse) Reset() {
 	*x = GetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13036,7 +12468,7 @@ func (x *GetRoutesResponse) String() string {
 func (*GetRoutesResponse) ProtoMessage() {}
 
 func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[154]
+	mi := &file_lockstep_v1_client_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13049,7 +12481,7 @@ func (x *GetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*GetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *GetRoutesResponse) GetRoutes() *Routes {
@@ -13068,7 +12500,7 @@ type GetRangeResponse struct {
 
 func (x *GetRangeResponse) Reset() {
 	*x = GetRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13080,7 +12512,7 @@ func (x *GetRangeResponse) String() string {
 func (*GetRangeResponse) ProtoMessage() {}
 
 func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[155]
+	mi := &file_lockstep_v1_client_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13093,7 +12525,7 @@ func (x *GetRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRangeResponse.ProtoReflect.Descriptor instead.
 func (*GetRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *GetRangeResponse) GetRangeState() *RangeState {
@@ -13112,7 +12544,7 @@ type InitRoutesResponse struct {
 
 func (x *InitRoutesResponse) Reset() {
 	*x = InitRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13124,7 +12556,7 @@ func (x *InitRoutesResponse) String() string {
 func (*InitRoutesResponse) ProtoMessage() {}
 
 func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[156]
+	mi := &file_lockstep_v1_client_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13137,7 +12569,7 @@ func (x *InitRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutesResponse.ProtoReflect.Descriptor instead.
 func (*InitRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *InitRoutesResponse) GetDone() *Done {
@@ -13156,7 +12588,7 @@ type SetClustersResponse struct {
 
 func (x *SetClustersResponse) Reset() {
 	*x = SetClustersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13168,7 +12600,7 @@ func (x *SetClustersResponse) String() string {
 func (*SetClustersResponse) ProtoMessage() {}
 
 func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[157]
+	mi := &file_lockstep_v1_client_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13181,7 +12613,7 @@ func (x *SetClustersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClustersResponse.ProtoReflect.Descriptor instead.
 func (*SetClustersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *SetClustersResponse) GetDone() *Done {
@@ -13200,7 +12632,7 @@ type SetRoutesResponse struct {
 
 func (x *SetRoutesResponse) Reset() {
 	*x = SetRoutesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13212,7 +12644,7 @@ func (x *SetRoutesResponse) String() string {
 func (*SetRoutesResponse) ProtoMessage() {}
 
 func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[158]
+	mi := &file_lockstep_v1_client_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13225,7 +12657,7 @@ func (x *SetRoutesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutesResponse.ProtoReflect.Descriptor instead.
 func (*SetRoutesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *SetRoutesResponse) GetDone() *Done {
@@ -13244,7 +12676,7 @@ type SpreadResponse struct {
 
 func (x *SpreadResponse) Reset() {
 	*x = SpreadResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13256,7 +12688,7 @@ func (x *SpreadResponse) String() string {
 func (*SpreadResponse) ProtoMessage() {}
 
 func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[159]
+	mi := &file_lockstep_v1_client_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13269,7 +12701,7 @@ func (x *SpreadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpreadResponse.ProtoReflect.Descriptor instead.
 func (*SpreadResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *SpreadResponse) GetDone() *Done {
@@ -13288,7 +12720,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13300,7 +12732,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[160]
+	mi := &file_lockstep_v1_client_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13313,7 +12745,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *DrainResponse) GetDrained() *Drained {
@@ -13332,7 +12764,7 @@ type CopyValuesResponse struct {
 
 func (x *CopyValuesResponse) Reset() {
 	*x = CopyValuesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13344,7 +12776,7 @@ func (x *CopyValuesResponse) String() string {
 func (*CopyValuesResponse) ProtoMessage() {}
 
 func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[161]
+	mi := &file_lockstep_v1_client_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13357,7 +12789,7 @@ func (x *CopyValuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValuesResponse.ProtoReflect.Descriptor instead.
 func (*CopyValuesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *CopyValuesResponse) GetDone() *Done {
@@ -13376,7 +12808,7 @@ type GiveRangeResponse struct {
 
 func (x *GiveRangeResponse) Reset() {
 	*x = GiveRangeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13388,7 +12820,7 @@ func (x *GiveRangeResponse) String() string {
 func (*GiveRangeResponse) ProtoMessage() {}
 
 func (x *GiveRangeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[162]
+	mi := &file_lockstep_v1_client_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13401,7 +12833,7 @@ func (x *GiveRangeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveRangeResponse.ProtoReflect.Descriptor instead.
 func (*GiveRangeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *GiveRangeResponse) GetDone() *Done {
@@ -13421,7 +12853,7 @@ type GetRoutes struct {
 
 func (x *GetRoutes) Reset() {
 	*x = GetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13433,7 +12865,7 @@ func (x *GetRoutes) String() string {
 func (*GetRoutes) ProtoMessage() {}
 
 func (x *GetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[163]
+	mi := &file_lockstep_v1_client_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13446,7 +12878,7 @@ func (x *GetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoutes.ProtoReflect.Descriptor instead.
 func (*GetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *GetRoutes) GetConsistency() *Consistency {
@@ -13468,7 +12900,7 @@ type Routes struct {
 
 func (x *Routes) Reset() {
 	*x = Routes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13480,7 +12912,7 @@ func (x *Routes) String() string {
 func (*Routes) ProtoMessage() {}
 
 func (x *Routes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[164]
+	mi := &file_lockstep_v1_client_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13493,7 +12925,7 @@ func (x *Routes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routes.ProtoReflect.Descriptor instead.
 func (*Routes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *Routes) GetTable() *RouteTable {
@@ -13522,7 +12954,7 @@ type Draining struct {
 
 func (x *Draining) Reset() {
 	*x = Draining{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13534,7 +12966,7 @@ func (x *Draining) String() string {
 func (*Draining) ProtoMessage() {}
 
 func (x *Draining) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[165]
+	mi := &file_lockstep_v1_client_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13547,7 +12979,7 @@ func (x *Draining) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Draining.ProtoReflect.Descriptor instead.
 func (*Draining) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Draining) GetRange() *Range {
@@ -13584,7 +13016,7 @@ type GetRange struct {
 
 func (x *GetRange) Reset() {
 	*x = GetRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13596,7 +13028,7 @@ func (x *GetRange) String() string {
 func (*GetRange) ProtoMessage() {}
 
 func (x *GetRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[166]
+	mi := &file_lockstep_v1_client_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13609,7 +13041,7 @@ func (x *GetRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRange.ProtoReflect.Descriptor instead.
 func (*GetRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *GetRange) GetRange() *Range {
@@ -13657,7 +13089,7 @@ type RangeState struct {
 
 func (x *RangeState) Reset() {
 	*x = RangeState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13669,7 +13101,7 @@ func (x *RangeState) String() string {
 func (*RangeState) ProtoMessage() {}
 
 func (x *RangeState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[167]
+	mi := &file_lockstep_v1_client_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13682,7 +13114,7 @@ func (x *RangeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeState.ProtoReflect.Descriptor instead.
 func (*RangeState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *RangeState) GetServed() bool {
@@ -13773,7 +13205,7 @@ type InitRoutes struct {
 
 func (x *InitRoutes) Reset() {
 	*x = InitRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13785,7 +13217,7 @@ func (x *InitRoutes) String() string {
 func (*InitRoutes) ProtoMessage() {}
 
 func (x *InitRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[168]
+	mi := &file_lockstep_v1_client_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13798,7 +13230,7 @@ func (x *InitRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRoutes.ProtoReflect.Descriptor instead.
 func (*InitRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *InitRoutes) GetHeader() *RequestHeader {
@@ -13827,7 +13259,7 @@ type SetClusters struct {
 
 func (x *SetClusters) Reset() {
 	*x = SetClusters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13839,7 +13271,7 @@ func (x *SetClusters) String() string {
 func (*SetClusters) ProtoMessage() {}
 
 func (x *SetClusters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[169]
+	mi := &file_lockstep_v1_client_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13852,7 +13284,7 @@ func (x *SetClusters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClusters.ProtoReflect.Descriptor instead.
 func (*SetClusters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{169}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *SetClusters) GetHeader() *RequestHeader {
@@ -13889,7 +13321,7 @@ type SetRoutes struct {
 
 func (x *SetRoutes) Reset() {
 	*x = SetRoutes{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13901,7 +13333,7 @@ func (x *SetRoutes) String() string {
 func (*SetRoutes) ProtoMessage() {}
 
 func (x *SetRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[170]
+	mi := &file_lockstep_v1_client_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13914,7 +13346,7 @@ func (x *SetRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoutes.ProtoReflect.Descriptor instead.
 func (*SetRoutes) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{170}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *SetRoutes) GetHeader() *RequestHeader {
@@ -13949,7 +13381,7 @@ type Spread struct {
 
 func (x *Spread) Reset() {
 	*x = Spread{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13961,7 +13393,7 @@ func (x *Spread) String() string {
 func (*Spread) ProtoMessage() {}
 
 func (x *Spread) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[171]
+	mi := &file_lockstep_v1_client_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13974,7 +13406,7 @@ func (x *Spread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Spread.ProtoReflect.Descriptor instead.
 func (*Spread) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{171}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Spread) GetHeader() *RequestHeader {
@@ -14007,7 +13439,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14019,7 +13451,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[172]
+	mi := &file_lockstep_v1_client_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14032,7 +13464,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{172}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *Drain) GetHeader() *RequestHeader {
@@ -14080,7 +13512,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14092,7 +13524,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[173]
+	mi := &file_lockstep_v1_client_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14105,7 +13537,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{173}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *Drained) GetNumber() uint64 {
@@ -14137,7 +13569,7 @@ type CopyValues struct {
 
 func (x *CopyValues) Reset() {
 	*x = CopyValues{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14149,7 +13581,7 @@ func (x *CopyValues) String() string {
 func (*CopyValues) ProtoMessage() {}
 
 func (x *CopyValues) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[174]
+	mi := &file_lockstep_v1_client_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14162,7 +13594,7 @@ func (x *CopyValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyValues.ProtoReflect.Descriptor instead.
 func (*CopyValues) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{174}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *CopyValues) GetHeader() *RequestHeader {
@@ -14205,7 +13637,7 @@ type GiveRange struct {
 
 func (x *GiveRange) Reset() {
 	*x = GiveRange{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14217,7 +13649,7 @@ func (x *GiveRange) String() string {
 func (*GiveRange) ProtoMessage() {}
 
 func (x *GiveRange) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[175]
+	mi := &file_lockstep_v1_client_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14230,7 +13662,7 @@ func (x *GiveRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveRange.ProtoReflect.Descriptor instead.
 func (*GiveRange) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{175}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *GiveRange) GetHeader() *RequestHeader {
@@ -14264,7 +13696,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14276,7 +13708,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[176]
+	mi := &file_lockstep_v1_client_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14327,7 +13759,7 @@ type Description_Holder struct {
 
 func (x *Description_Holder) Reset() {
 	*x = Description_Holder{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14339,7 +13771,7 @@ func (x *Description_Holder) String() string {
 func (*Description_Holder) ProtoMessage() {}
 
 func (x *Description_Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[177]
+	mi := &file_lockstep_v1_client_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14352,7 +13784,7 @@ func (x *Description_Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Description_Holder.ProtoReflect.Descriptor instead.
 func (*Description_Holder) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80, 0}
 }
 
 func (x *Description_Holder) GetGrant() *Grant {
@@ -14416,7 +13848,7 @@ type Description_Request struct {
 
 func (x *Description_Request) Reset() {
 	*x = Description_Request{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[178]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14428,7 +13860,7 @@ func (x *Description_Request) String() string {
 func (*Description_Request) ProtoMessage() {}
 
 func (x *Description_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[178]
+	mi := &file_lockstep_v1_client_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14441,7 +13873,7 @@ func (x *Description_Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Description_Request.ProtoReflect.Descriptor instead.
 func (*Description_Request) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84, 1}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80, 1}
 }
 
 func (x *Description_Request) GetWaiter() uint64 {
@@ -14478,7 +13910,7 @@ type Cluster_Node struct {
 
 func (x *Cluster_Node) Reset() {
 	*x = Cluster_Node{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[179]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14490,7 +13922,7 @@ func (x *Cluster_Node) String() string {
 func (*Cluster_Node) ProtoMessage() {}
 
 func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[179]
+	mi := &file_lockstep_v1_client_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14503,7 +13935,7 @@ func (x *Cluster_Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster_Node.ProtoReflect.Descriptor instead.
 func (*Cluster_Node) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105, 0}
 }
 
 func (x *Cluster_Node) GetMember() *Member {
@@ -14541,7 +13973,7 @@ type Cluster_Finding struct {
 
 func (x *Cluster_Finding) Reset() {
 	*x = Cluster_Finding{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[180]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14553,7 +13985,7 @@ func (x *Cluster_Finding) String() string {
 func (*Cluster_Finding) ProtoMessage() {}
 
 func (x *Cluster_Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[180]
+	mi := &file_lockstep_v1_client_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14566,7 +13998,7 @@ func (x *Cluster_Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster_Finding.ProtoReflect.Descriptor instead.
 func (*Cluster_Finding) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109, 1}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105, 1}
 }
 
 func (x *Cluster_Finding) GetCritical() bool {
@@ -14664,14 +14096,12 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	" \x01(\rR\x04load\x12\x1e\n" +
 	"\n" +
 	"federation\x18\v \x01(\tR\n" +
-	"federation\"\xdb\x16\n" +
+	"federation\"\x91\x15\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rtrace_context\x18\x12 \x01(\fR\ftraceContext\x12=\n" +
 	"\fopen_session\x18\x02 \x01(\v2\x18.lockstep.v1.OpenSessionH\x00R\vopenSession\x12=\n" +
-	"\fbind_session\x18\x03 \x01(\v2\x18.lockstep.v1.BindSessionH\x00R\vbindSession\x12J\n" +
-	"\x11take_over_session\x18\x04 \x01(\v2\x1c.lockstep.v1.TakeOverSessionH\x00R\x0ftakeOverSession\x12@\n" +
-	"\rleave_session\x18\x05 \x01(\v2\x19.lockstep.v1.LeaveSessionH\x00R\fleaveSession\x12:\n" +
+	"\fbind_session\x18\x03 \x01(\v2\x18.lockstep.v1.BindSessionH\x00R\vbindSession\x12:\n" +
 	"\vend_session\x18\x06 \x01(\v2\x17.lockstep.v1.EndSessionH\x00R\n" +
 	"endSession\x120\n" +
 	"\aacquire\x18\a \x01(\v2\x14.lockstep.v1.AcquireH\x00R\aacquire\x120\n" +
@@ -14697,9 +14127,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x0eget_wait_graph\x186 \x01(\v2\x19.lockstep.v1.GetWaitGraphH\x00R\fgetWaitGraph\x124\n" +
 	"\tset_value\x18\x1e \x01(\v2\x15.lockstep.v1.SetValueH\x00R\bsetValue\x12-\n" +
 	"\x06revoke\x18( \x01(\v2\x13.lockstep.v1.RevokeH\x00R\x06revoke\x12F\n" +
-	"\x0frevocation_seen\x18) \x01(\v2\x1b.lockstep.v1.RevocationSeenH\x00R\x0erevocationSeen\x12:\n" +
-	"\vshorten_ttl\x18* \x01(\v2\x17.lockstep.v1.ShortenTTLH\x00R\n" +
-	"shortenTtl\x12F\n" +
+	"\x0frevocation_seen\x18) \x01(\v2\x1b.lockstep.v1.RevocationSeenH\x00R\x0erevocationSeen\x12F\n" +
 	"\x0fsend_heartbeats\x18d \x01(\v2\x1b.lockstep.v1.SendHeartbeatsH\x00R\x0esendHeartbeats\x12=\n" +
 	"\flist_members\x18< \x01(\v2\x18.lockstep.v1.ListMembersH\x00R\vlistMembers\x12@\n" +
 	"\rchange_member\x18= \x01(\v2\x19.lockstep.v1.ChangeMemberH\x00R\fchangeMember\x12:\n" +
@@ -14731,7 +14159,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"copyValues\x128\n" +
 	"\n" +
 	"give_range\x18\x8a\x01 \x01(\v2\x16.lockstep.v1.GiveRangeH\x00R\tgiveRangeB\x06\n" +
-	"\x04body\"\xf7\x0f\n" +
+	"\x04body\"\xa8\x0f\n" +
 	"\tNodeFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\asession\x18\x13 \x01(\x04R\asession\x12\x1a\n" +
@@ -14739,8 +14167,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\aproblem\x18\x02 \x01(\v2\x14.lockstep.v1.ProblemH\x00R\aproblem\x120\n" +
 	"\arefusal\x18\x03 \x01(\v2\x14.lockstep.v1.RefusalH\x00R\arefusal\x12C\n" +
 	"\x0esession_opened\x18\x04 \x01(\v2\x1a.lockstep.v1.SessionOpenedH\x00R\rsessionOpened\x12@\n" +
-	"\rsession_bound\x18\x05 \x01(\v2\x19.lockstep.v1.SessionBoundH\x00R\fsessionBound\x12M\n" +
-	"\x12session_taken_over\x18\x06 \x01(\v2\x1d.lockstep.v1.SessionTakenOverH\x00R\x10sessionTakenOver\x12'\n" +
+	"\rsession_bound\x18\x05 \x01(\v2\x19.lockstep.v1.SessionBoundH\x00R\fsessionBound\x12'\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneH\x00R\x04done\x120\n" +
 	"\agranted\x18\b \x01(\v2\x14.lockstep.v1.GrantedH\x00R\agranted\x12-\n" +
 	"\x06queued\x18\t \x01(\v2\x13.lockstep.v1.QueuedH\x00R\x06queued\x123\n" +
@@ -14776,10 +14203,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vrange_state\x18\x83\x01 \x01(\v2\x17.lockstep.v1.RangeStateH\x00R\n" +
 	"rangeState\x121\n" +
 	"\adrained\x18\x84\x01 \x01(\v2\x14.lockstep.v1.DrainedH\x00R\adrainedB\x06\n" +
-	"\x04body\"\xd4\x01\n" +
+	"\x04body\"\xb2\x01\n" +
 	"\rRequestHeader\x12\x18\n" +
-	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x1a\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12\x1a\n" +
 	"\bsequence\x18\x03 \x01(\x04R\bsequence\x121\n" +
 	"\x14acknowledged_through\x18\x04 \x01(\x04R\x13acknowledgedThrough\x128\n" +
 	"\fseen_through\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\vseenThrough\"\xde\x01\n" +
@@ -14791,41 +14217,20 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x06outers\x18\x05 \x03(\v2\x1e.lockstep.v1.OpenSession.OuterR\x06outers\x1a7\n" +
 	"\x05Outer\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
-	"\x05owner\x18\x02 \x01(\x04R\x05owner\"\xd1\x01\n" +
+	"\x05owner\x18\x02 \x01(\x04R\x05owner\"\x8e\x01\n" +
 	"\rSessionOpened\x12\x18\n" +
-	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x15\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12\x15\n" +
 	"\x06ttl_ns\x18\x03 \x01(\x03R\x05ttlNs\x12\x19\n" +
 	"\bgrace_ns\x18\x04 \x01(\x03R\agraceNs\x121\n" +
-	"\bposition\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x1f\n" +
-	"\vttl_version\x18( \x01(\x04R\n" +
-	"ttlVersion\"\x88\x01\n" +
+	"\bposition\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"f\n" +
 	"\vBindSession\x12\x18\n" +
-	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x16\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12\x16\n" +
 	"\x06secret\x18\x03 \x01(\fR\x06secret\x12%\n" +
-	"\x0ewithout_events\x18\x04 \x01(\bR\rwithoutEvents\"\x94\x01\n" +
+	"\x0ewithout_events\x18\x04 \x01(\bR\rwithoutEvents\"s\n" +
 	"\fSessionBound\x12\x15\n" +
 	"\x06ttl_ns\x18\x01 \x01(\x03R\x05ttlNs\x12\x19\n" +
 	"\bgrace_ns\x18\x02 \x01(\x03R\agraceNs\x121\n" +
-	"\bposition\x18\x03 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x1f\n" +
-	"\vttl_version\x18( \x01(\x04R\n" +
-	"ttlVersion\"Y\n" +
-	"\x0fTakeOverSession\x12\x18\n" +
-	"\asession\x18\x01 \x01(\x04R\asession\x12\x16\n" +
-	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x14\n" +
-	"\x05nonce\x18\x03 \x01(\x06R\x05nonce\"\x89\x02\n" +
-	"\x10SessionTakenOver\x12 \n" +
-	"\vincarnation\x18\x01 \x01(\rR\vincarnation\x12\x15\n" +
-	"\x06ttl_ns\x18\x02 \x01(\x03R\x05ttlNs\x12\x19\n" +
-	"\bgrace_ns\x18\x03 \x01(\x03R\agraceNs\x121\n" +
-	"\bposition\x18\x04 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12#\n" +
-	"\rlast_sequence\x18\x05 \x01(\x04R\flastSequence\x12(\n" +
-	"\x10takeover_wait_ns\x18\x06 \x01(\x03R\x0etakeoverWaitNs\x12\x1f\n" +
-	"\vttl_version\x18( \x01(\x04R\n" +
-	"ttlVersion\"B\n" +
-	"\fLeaveSession\x122\n" +
-	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\"@\n" +
+	"\bposition\x18\x03 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"@\n" +
 	"\n" +
 	"EndSession\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\"9\n" +
@@ -14974,13 +14379,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\\\n" +
 	"\x0eRevocationSeen\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\x8c\x01\n" +
-	"\n" +
-	"ShortenTTL\x122\n" +
-	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x15\n" +
-	"\x06ttl_ns\x18\x02 \x01(\x03R\x05ttlNs\x12\x19\n" +
-	"\bgrace_ns\x18\x03 \x01(\x03R\agraceNs\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\x04R\aversion\"T\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"T\n" +
 	"\x06Cancel\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\x04R\x06target\"\x86\x03\n" +
@@ -15024,29 +14423,23 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x0eSendHeartbeats\x126\n" +
 	"\n" +
 	"heartbeats\x18\x01 \x03(\v2\x16.lockstep.v1.HeartbeatR\n" +
-	"heartbeats\"G\n" +
+	"heartbeats\"%\n" +
 	"\tHeartbeat\x12\x18\n" +
-	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"`\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\"`\n" +
 	"\x0eHeartbeatReply\x126\n" +
 	"\aresults\x18\x01 \x03(\v2\x1c.lockstep.v1.HeartbeatResultR\aresults\x12\x16\n" +
-	"\x06direct\x18\x02 \x01(\bR\x06direct\"\xc9\x03\n" +
+	"\x06direct\x18\x02 \x01(\bR\x06direct\"\xc2\x02\n" +
 	"\x0fHeartbeatResult\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x128\n" +
 	"\x05state\x18\x02 \x01(\x0e2\".lockstep.v1.HeartbeatResult.StateR\x05state\x12\x15\n" +
 	"\x06ttl_ns\x18\x03 \x01(\x03R\x05ttlNs\x12\x19\n" +
 	"\bgrace_ns\x18\x04 \x01(\x03R\agraceNs\x12>\n" +
-	"\x0fgrants_position\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\x0egrantsPosition\x12\x1f\n" +
-	"\vttl_version\x18) \x01(\x04R\n" +
-	"ttlVersion\x12$\n" +
-	"\x0eoffered_ttl_ns\x18* \x01(\x03R\fofferedTtlNs\x12(\n" +
-	"\x10offered_grace_ns\x18+ \x01(\x03R\x0eofferedGraceNs\"\x7f\n" +
+	"\x0fgrants_position\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\x0egrantsPosition\"i\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vSTATE_ALIVE\x10\x01\x12\x0e\n" +
 	"\n" +
-	"STATE_GONE\x10\x02\x12\x14\n" +
-	"\x10STATE_SUPERSEDED\x10\x03\x12\x13\n" +
+	"STATE_GONE\x10\x02\x12\x13\n" +
 	"\x0fSTATE_NOT_BOUND\x10\x04\x12\x13\n" +
 	"\x0fSTATE_UNDECIDED\x10\x05\"\xae\x01\n" +
 	"\fWatchRequest\x12/\n" +
@@ -15272,13 +14665,12 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
 	"in_the_way\x18\x02 \x03(\v2\x15.lockstep.v1.InTheWayR\binTheWay\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x16\n" +
-	"\x06hidden\x18F \x01(\bR\x06hidden\"\xb2\x02\n" +
+	"\x06hidden\x18F \x01(\bR\x06hidden\"\x88\x02\n" +
 	"\bInTheWay\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12%\n" +
 	"\x04mode\x18\x02 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12*\n" +
 	"\x06holder\x18\x03 \x01(\v2\x12.lockstep.v1.GrantR\x06holder\x12\x1b\n" +
-	"\twaits_for\x18\x04 \x01(\tR\bwaitsFor\x12(\n" +
-	"\x10takeover_wait_ns\x18\x05 \x01(\x04R\x0etakeoverWaitNs\x125\n" +
+	"\twaits_for\x18\x04 \x01(\tR\bwaitsFor\x125\n" +
 	"\n" +
 	"lock_delay\x18\x06 \x01(\v2\x16.lockstep.v1.LockDelayR\tlockDelay\x12)\n" +
 	"\x05ahead\x18\a \x01(\v2\x13.lockstep.v1.WaiterR\x05ahead\x12\x16\n" +
@@ -15446,7 +14838,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\bcritical\x18\x01 \x01(\bR\bcritical\x12\x12\n" +
 	"\x04what\x18\x02 \x01(\tR\x04what\x12\x16\n" +
 	"\x06remedy\x18\x03 \x01(\tR\x06remedy\"\v\n" +
-	"\tGetStatus\"\xf4\n" +
+	"\tGetStatus\"\xd7\n" +
 	"\n" +
 	"\x06Status\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
@@ -15472,8 +14864,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x06digest\x18\x13 \x01(\tR\x06digest\x12!\n" +
 	"\fdigest_index\x18\x14 \x01(\x04R\vdigestIndex\x12\x1b\n" +
 	"\tuptime_ns\x18\x15 \x01(\x03R\buptimeNs\x12\x16\n" +
-	"\x06values\x18\x1e \x01(\x04R\x06values\x12\x1b\n" +
-	"\tbehind_ns\x18( \x01(\x03R\bbehindNs\x12\x1d\n" +
+	"\x06values\x18\x1e \x01(\x04R\x06values\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18) \x01(\tR\tclusterId\x12\x14\n" +
 	"\x05waits\x18* \x01(\tR\x05waits\x12#\n" +
@@ -15548,17 +14939,11 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x13OpenSessionResponse\x12A\n" +
 	"\x0esession_opened\x18\x04 \x01(\v2\x1a.lockstep.v1.SessionOpenedR\rsessionOpened\"U\n" +
 	"\x13BindSessionResponse\x12>\n" +
-	"\rsession_bound\x18\x05 \x01(\v2\x19.lockstep.v1.SessionBoundR\fsessionBound\"f\n" +
-	"\x17TakeOverSessionResponse\x12K\n" +
-	"\x12session_taken_over\x18\x06 \x01(\v2\x1d.lockstep.v1.SessionTakenOverR\x10sessionTakenOver\"=\n" +
-	"\x14LeaveSessionResponse\x12%\n" +
-	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\";\n" +
+	"\rsession_bound\x18\x05 \x01(\v2\x19.lockstep.v1.SessionBoundR\fsessionBound\";\n" +
 	"\x12EndSessionResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"^\n" +
 	"\x16SendHeartbeatsResponse\x12D\n" +
-	"\x0fheartbeat_reply\x18d \x01(\v2\x1b.lockstep.v1.HeartbeatReplyR\x0eheartbeatReply\";\n" +
-	"\x12ShortenTTLResponse\x12%\n" +
-	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"T\n" +
+	"\x0fheartbeat_reply\x18d \x01(\v2\x1b.lockstep.v1.HeartbeatReplyR\x0eheartbeatReply\"T\n" +
 	"\x12GetSessionResponse\x12>\n" +
 	"\rsession_state\x18\f \x01(\v2\x19.lockstep.v1.SessionStateR\fsessionState\"S\n" +
 	"\x14ListSessionsResponse\x12;\n" +
@@ -15710,17 +15095,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x11ALONE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eALONE_STARTING\x10\x01\x12\x11\n" +
 	"\rALONE_SERVING\x10\x02\x12\x11\n" +
-	"\rALONE_REBUILT\x10\x032\x8a\x06\n" +
+	"\rALONE_REBUILT\x10\x032\x9d\x04\n" +
 	"\x0eSessionService\x12I\n" +
 	"\vOpenSession\x12\x18.lockstep.v1.OpenSession\x1a .lockstep.v1.OpenSessionResponse\x12I\n" +
-	"\vBindSession\x12\x18.lockstep.v1.BindSession\x1a .lockstep.v1.BindSessionResponse\x12U\n" +
-	"\x0fTakeOverSession\x12\x1c.lockstep.v1.TakeOverSession\x1a$.lockstep.v1.TakeOverSessionResponse\x12L\n" +
-	"\fLeaveSession\x12\x19.lockstep.v1.LeaveSession\x1a!.lockstep.v1.LeaveSessionResponse\x12F\n" +
+	"\vBindSession\x12\x18.lockstep.v1.BindSession\x1a .lockstep.v1.BindSessionResponse\x12F\n" +
 	"\n" +
 	"EndSession\x12\x17.lockstep.v1.EndSession\x1a\x1f.lockstep.v1.EndSessionResponse\x12R\n" +
 	"\x0eSendHeartbeats\x12\x1b.lockstep.v1.SendHeartbeats\x1a#.lockstep.v1.SendHeartbeatsResponse\x12F\n" +
-	"\n" +
-	"ShortenTTL\x12\x17.lockstep.v1.ShortenTTL\x1a\x1f.lockstep.v1.ShortenTTLResponse\x12F\n" +
 	"\n" +
 	"GetSession\x12\x17.lockstep.v1.GetSession\x1a\x1f.lockstep.v1.GetSessionResponse\x12L\n" +
 	"\fListSessions\x12\x19.lockstep.v1.ListSessions\x1a!.lockstep.v1.ListSessionsResponse\x12C\n" +
@@ -15780,221 +15161,214 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 181)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 174)
 var file_lockstep_v1_client_proto_goTypes = []any{
-	(Alone)(0),                      // 0: lockstep.v1.Alone
-	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
-	(Cancelled_Outcome)(0),          // 2: lockstep.v1.Cancelled.Outcome
-	(HeartbeatResult_State)(0),      // 3: lockstep.v1.HeartbeatResult.State
-	(WatchEnded_Reason)(0),          // 4: lockstep.v1.WatchEnded.Reason
-	(LockSearch_Order)(0),           // 5: lockstep.v1.LockSearch.Order
-	(SessionSearch_Order)(0),        // 6: lockstep.v1.SessionSearch.Order
-	(Leftover_Kind)(0),              // 7: lockstep.v1.Leftover.Kind
-	(ChangeMember_Change)(0),        // 8: lockstep.v1.ChangeMember.Change
-	(*Hello)(nil),                   // 9: lockstep.v1.Hello
-	(*Introduction)(nil),            // 10: lockstep.v1.Introduction
-	(*DiskMember)(nil),              // 11: lockstep.v1.DiskMember
-	(*DiskMemory)(nil),              // 12: lockstep.v1.DiskMemory
-	(*Welcome)(nil),                 // 13: lockstep.v1.Welcome
-	(*ClientFrame)(nil),             // 14: lockstep.v1.ClientFrame
-	(*NodeFrame)(nil),               // 15: lockstep.v1.NodeFrame
-	(*RequestHeader)(nil),           // 16: lockstep.v1.RequestHeader
-	(*OpenSession)(nil),             // 17: lockstep.v1.OpenSession
-	(*SessionOpened)(nil),           // 18: lockstep.v1.SessionOpened
-	(*BindSession)(nil),             // 19: lockstep.v1.BindSession
-	(*SessionBound)(nil),            // 20: lockstep.v1.SessionBound
-	(*TakeOverSession)(nil),         // 21: lockstep.v1.TakeOverSession
-	(*SessionTakenOver)(nil),        // 22: lockstep.v1.SessionTakenOver
-	(*LeaveSession)(nil),            // 23: lockstep.v1.LeaveSession
-	(*EndSession)(nil),              // 24: lockstep.v1.EndSession
-	(*Done)(nil),                    // 25: lockstep.v1.Done
-	(*Acquire)(nil),                 // 26: lockstep.v1.Acquire
-	(*Granted)(nil),                 // 27: lockstep.v1.Granted
-	(*Queued)(nil),                  // 28: lockstep.v1.Queued
-	(*Release)(nil),                 // 29: lockstep.v1.Release
-	(*Released)(nil),                // 30: lockstep.v1.Released
-	(*Convert)(nil),                 // 31: lockstep.v1.Convert
-	(*Extend)(nil),                  // 32: lockstep.v1.Extend
-	(*AcquireLease)(nil),            // 33: lockstep.v1.AcquireLease
-	(*ExtendLease)(nil),             // 34: lockstep.v1.ExtendLease
-	(*ReleaseLease)(nil),            // 35: lockstep.v1.ReleaseLease
-	(*AwaitLease)(nil),              // 36: lockstep.v1.AwaitLease
-	(*ChangeKeys)(nil),              // 37: lockstep.v1.ChangeKeys
-	(*KeyChange)(nil),               // 38: lockstep.v1.KeyChange
-	(*Keys)(nil),                    // 39: lockstep.v1.Keys
-	(*KeyState)(nil),                // 40: lockstep.v1.KeyState
-	(*ShareScript)(nil),             // 41: lockstep.v1.ShareScript
-	(*Script)(nil),                  // 42: lockstep.v1.Script
-	(*Leased)(nil),                  // 43: lockstep.v1.Leased
-	(*SetValue)(nil),                // 44: lockstep.v1.SetValue
-	(*ValueSet)(nil),                // 45: lockstep.v1.ValueSet
-	(*Revoke)(nil),                  // 46: lockstep.v1.Revoke
-	(*Revoked)(nil),                 // 47: lockstep.v1.Revoked
-	(*RevocationSeen)(nil),          // 48: lockstep.v1.RevocationSeen
-	(*ShortenTTL)(nil),              // 49: lockstep.v1.ShortenTTL
-	(*Cancel)(nil),                  // 50: lockstep.v1.Cancel
-	(*Cancelled)(nil),               // 51: lockstep.v1.Cancelled
-	(*GetSession)(nil),              // 52: lockstep.v1.GetSession
-	(*SessionState)(nil),            // 53: lockstep.v1.SessionState
-	(*HeldGrant)(nil),               // 54: lockstep.v1.HeldGrant
-	(*Validate)(nil),                // 55: lockstep.v1.Validate
-	(*Validated)(nil),               // 56: lockstep.v1.Validated
-	(*SendHeartbeats)(nil),          // 57: lockstep.v1.SendHeartbeats
-	(*Heartbeat)(nil),               // 58: lockstep.v1.Heartbeat
-	(*HeartbeatReply)(nil),          // 59: lockstep.v1.HeartbeatReply
-	(*HeartbeatResult)(nil),         // 60: lockstep.v1.HeartbeatResult
-	(*WatchRequest)(nil),            // 61: lockstep.v1.WatchRequest
-	(*ConfirmWatches)(nil),          // 62: lockstep.v1.ConfirmWatches
-	(*StartWatch)(nil),              // 63: lockstep.v1.StartWatch
-	(*StopWatch)(nil),               // 64: lockstep.v1.StopWatch
-	(*WatchFrame)(nil),              // 65: lockstep.v1.WatchFrame
-	(*WatchConfirmed)(nil),          // 66: lockstep.v1.WatchConfirmed
-	(*WatchStarted)(nil),            // 67: lockstep.v1.WatchStarted
-	(*WatchEvents)(nil),             // 68: lockstep.v1.WatchEvents
-	(*WatchEnded)(nil),              // 69: lockstep.v1.WatchEnded
-	(*SessionEvents)(nil),           // 70: lockstep.v1.SessionEvents
-	(*Consistency)(nil),             // 71: lockstep.v1.Consistency
-	(*ReadInfo)(nil),                // 72: lockstep.v1.ReadInfo
-	(*ClockMark)(nil),               // 73: lockstep.v1.ClockMark
-	(*ListLocks)(nil),               // 74: lockstep.v1.ListLocks
-	(*LockSearch)(nil),              // 75: lockstep.v1.LockSearch
-	(*LockList)(nil),                // 76: lockstep.v1.LockList
-	(*ListSessions)(nil),            // 77: lockstep.v1.ListSessions
-	(*SessionSearch)(nil),           // 78: lockstep.v1.SessionSearch
-	(*SessionList)(nil),             // 79: lockstep.v1.SessionList
-	(*ListWaiters)(nil),             // 80: lockstep.v1.ListWaiters
-	(*WaiterList)(nil),              // 81: lockstep.v1.WaiterList
-	(*SetRules)(nil),                // 82: lockstep.v1.SetRules
-	(*ListRules)(nil),               // 83: lockstep.v1.ListRules
-	(*RuleList)(nil),                // 84: lockstep.v1.RuleList
-	(*ListDeadlocks)(nil),           // 85: lockstep.v1.ListDeadlocks
-	(*DeadlockList)(nil),            // 86: lockstep.v1.DeadlockList
-	(*GetWaitGraph)(nil),            // 87: lockstep.v1.GetWaitGraph
-	(*WaitGraph)(nil),               // 88: lockstep.v1.WaitGraph
-	(*BlockingLock)(nil),            // 89: lockstep.v1.BlockingLock
-	(*BlockedRequest)(nil),          // 90: lockstep.v1.BlockedRequest
-	(*Explain)(nil),                 // 91: lockstep.v1.Explain
-	(*Explanation)(nil),             // 92: lockstep.v1.Explanation
-	(*Description)(nil),             // 93: lockstep.v1.Description
-	(*Advice)(nil),                  // 94: lockstep.v1.Advice
-	(*ExplainedWaiter)(nil),         // 95: lockstep.v1.ExplainedWaiter
-	(*InTheWay)(nil),                // 96: lockstep.v1.InTheWay
-	(*GetACL)(nil),                  // 97: lockstep.v1.GetACL
-	(*ACL)(nil),                     // 98: lockstep.v1.ACL
-	(*Usage)(nil),                   // 99: lockstep.v1.Usage
-	(*ListLeftovers)(nil),           // 100: lockstep.v1.ListLeftovers
-	(*LeftoverList)(nil),            // 101: lockstep.v1.LeftoverList
-	(*Leftover)(nil),                // 102: lockstep.v1.Leftover
-	(*AccessRule)(nil),              // 103: lockstep.v1.AccessRule
-	(*Quota)(nil),                   // 104: lockstep.v1.Quota
-	(*RevokedCertificate)(nil),      // 105: lockstep.v1.RevokedCertificate
-	(*Password)(nil),                // 106: lockstep.v1.Password
-	(*SetACL)(nil),                  // 107: lockstep.v1.SetACL
-	(*ListMembers)(nil),             // 108: lockstep.v1.ListMembers
-	(*ChangeMember)(nil),            // 109: lockstep.v1.ChangeMember
-	(*MemberList)(nil),              // 110: lockstep.v1.MemberList
-	(*MemberInfo)(nil),              // 111: lockstep.v1.MemberInfo
-	(*ListHistory)(nil),             // 112: lockstep.v1.ListHistory
-	(*HistoryPosition)(nil),         // 113: lockstep.v1.HistoryPosition
-	(*History)(nil),                 // 114: lockstep.v1.History
-	(*HistorySource)(nil),           // 115: lockstep.v1.HistorySource
-	(*HistoryGap)(nil),              // 116: lockstep.v1.HistoryGap
-	(*GetCluster)(nil),              // 117: lockstep.v1.GetCluster
-	(*Cluster)(nil),                 // 118: lockstep.v1.Cluster
-	(*GetStatus)(nil),               // 119: lockstep.v1.GetStatus
-	(*Status)(nil),                  // 120: lockstep.v1.Status
-	(*SplitBrain)(nil),              // 121: lockstep.v1.SplitBrain
-	(*Distance)(nil),                // 122: lockstep.v1.Distance
-	(*Certificates)(nil),            // 123: lockstep.v1.Certificates
-	(*Authority)(nil),               // 124: lockstep.v1.Authority
-	(*ScheduledBackups)(nil),        // 125: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),           // 126: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),             // 127: lockstep.v1.BackupFrame
-	(*FollowRequest)(nil),           // 128: lockstep.v1.FollowRequest
-	(*FollowResponse)(nil),          // 129: lockstep.v1.FollowResponse
-	(*OpenSessionResponse)(nil),     // 130: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),     // 131: lockstep.v1.BindSessionResponse
-	(*TakeOverSessionResponse)(nil), // 132: lockstep.v1.TakeOverSessionResponse
-	(*LeaveSessionResponse)(nil),    // 133: lockstep.v1.LeaveSessionResponse
-	(*EndSessionResponse)(nil),      // 134: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil),  // 135: lockstep.v1.SendHeartbeatsResponse
-	(*ShortenTTLResponse)(nil),      // 136: lockstep.v1.ShortenTTLResponse
-	(*GetSessionResponse)(nil),      // 137: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),    // 138: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),         // 139: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),         // 140: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),          // 141: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),         // 142: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),          // 143: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),        // 144: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),        // 145: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),          // 146: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil),  // 147: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),        // 148: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),       // 149: lockstep.v1.ListRulesResponse
-	(*ListLocksResponse)(nil),       // 150: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),     // 151: lockstep.v1.ListWaitersResponse
-	(*ListLeftoversResponse)(nil),   // 152: lockstep.v1.ListLeftoversResponse
-	(*ListDeadlocksResponse)(nil),   // 153: lockstep.v1.ListDeadlocksResponse
-	(*GetWaitGraphResponse)(nil),    // 154: lockstep.v1.GetWaitGraphResponse
-	(*ExplainResponse)(nil),         // 155: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 156: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 157: lockstep.v1.GetStatusResponse
-	(*GetClusterResponse)(nil),      // 158: lockstep.v1.GetClusterResponse
-	(*ListMembersResponse)(nil),     // 159: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 160: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 161: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 162: lockstep.v1.SetACLResponse
-	(*GetRoutesResponse)(nil),       // 163: lockstep.v1.GetRoutesResponse
-	(*GetRangeResponse)(nil),        // 164: lockstep.v1.GetRangeResponse
-	(*InitRoutesResponse)(nil),      // 165: lockstep.v1.InitRoutesResponse
-	(*SetClustersResponse)(nil),     // 166: lockstep.v1.SetClustersResponse
-	(*SetRoutesResponse)(nil),       // 167: lockstep.v1.SetRoutesResponse
-	(*SpreadResponse)(nil),          // 168: lockstep.v1.SpreadResponse
-	(*DrainResponse)(nil),           // 169: lockstep.v1.DrainResponse
-	(*CopyValuesResponse)(nil),      // 170: lockstep.v1.CopyValuesResponse
-	(*GiveRangeResponse)(nil),       // 171: lockstep.v1.GiveRangeResponse
-	(*GetRoutes)(nil),               // 172: lockstep.v1.GetRoutes
-	(*Routes)(nil),                  // 173: lockstep.v1.Routes
-	(*Draining)(nil),                // 174: lockstep.v1.Draining
-	(*GetRange)(nil),                // 175: lockstep.v1.GetRange
-	(*RangeState)(nil),              // 176: lockstep.v1.RangeState
-	(*InitRoutes)(nil),              // 177: lockstep.v1.InitRoutes
-	(*SetClusters)(nil),             // 178: lockstep.v1.SetClusters
-	(*SetRoutes)(nil),               // 179: lockstep.v1.SetRoutes
-	(*Spread)(nil),                  // 180: lockstep.v1.Spread
-	(*Drain)(nil),                   // 181: lockstep.v1.Drain
-	(*Drained)(nil),                 // 182: lockstep.v1.Drained
-	(*CopyValues)(nil),              // 183: lockstep.v1.CopyValues
-	(*GiveRange)(nil),               // 184: lockstep.v1.GiveRange
-	(*OpenSession_Outer)(nil),       // 185: lockstep.v1.OpenSession.Outer
-	(*Description_Holder)(nil),      // 186: lockstep.v1.Description.Holder
-	(*Description_Request)(nil),     // 187: lockstep.v1.Description.Request
-	(*Cluster_Node)(nil),            // 188: lockstep.v1.Cluster.Node
-	(*Cluster_Finding)(nil),         // 189: lockstep.v1.Cluster.Finding
-	(*Member)(nil),                  // 190: lockstep.v1.Member
-	(*Problem)(nil),                 // 191: lockstep.v1.Problem
-	(*Refusal)(nil),                 // 192: lockstep.v1.Refusal
-	(*Position)(nil),                // 193: lockstep.v1.Position
-	(Mode)(0),                       // 194: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 195: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 196: lockstep.v1.Grant
-	(KeyAction)(0),                  // 197: lockstep.v1.KeyAction
-	(*SessionInfo)(nil),             // 198: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 199: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 200: lockstep.v1.WaitOutcome
-	(*RouteTable)(nil),              // 201: lockstep.v1.RouteTable
-	(*Event)(nil),                   // 202: lockstep.v1.Event
-	(*Lock)(nil),                    // 203: lockstep.v1.Lock
-	(Policy)(0),                     // 204: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 205: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 206: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 207: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 208: lockstep.v1.LockDelay
-	(*Attempts)(nil),                // 209: lockstep.v1.Attempts
-	(*Range)(nil),                   // 210: lockstep.v1.Range
-	(*CopiedValue)(nil),             // 211: lockstep.v1.CopiedValue
-	(*FederatedCluster)(nil),        // 212: lockstep.v1.FederatedCluster
+	(Alone)(0),                     // 0: lockstep.v1.Alone
+	(Hello_Kind)(0),                // 1: lockstep.v1.Hello.Kind
+	(Cancelled_Outcome)(0),         // 2: lockstep.v1.Cancelled.Outcome
+	(HeartbeatResult_State)(0),     // 3: lockstep.v1.HeartbeatResult.State
+	(WatchEnded_Reason)(0),         // 4: lockstep.v1.WatchEnded.Reason
+	(LockSearch_Order)(0),          // 5: lockstep.v1.LockSearch.Order
+	(SessionSearch_Order)(0),       // 6: lockstep.v1.SessionSearch.Order
+	(Leftover_Kind)(0),             // 7: lockstep.v1.Leftover.Kind
+	(ChangeMember_Change)(0),       // 8: lockstep.v1.ChangeMember.Change
+	(*Hello)(nil),                  // 9: lockstep.v1.Hello
+	(*Introduction)(nil),           // 10: lockstep.v1.Introduction
+	(*DiskMember)(nil),             // 11: lockstep.v1.DiskMember
+	(*DiskMemory)(nil),             // 12: lockstep.v1.DiskMemory
+	(*Welcome)(nil),                // 13: lockstep.v1.Welcome
+	(*ClientFrame)(nil),            // 14: lockstep.v1.ClientFrame
+	(*NodeFrame)(nil),              // 15: lockstep.v1.NodeFrame
+	(*RequestHeader)(nil),          // 16: lockstep.v1.RequestHeader
+	(*OpenSession)(nil),            // 17: lockstep.v1.OpenSession
+	(*SessionOpened)(nil),          // 18: lockstep.v1.SessionOpened
+	(*BindSession)(nil),            // 19: lockstep.v1.BindSession
+	(*SessionBound)(nil),           // 20: lockstep.v1.SessionBound
+	(*EndSession)(nil),             // 21: lockstep.v1.EndSession
+	(*Done)(nil),                   // 22: lockstep.v1.Done
+	(*Acquire)(nil),                // 23: lockstep.v1.Acquire
+	(*Granted)(nil),                // 24: lockstep.v1.Granted
+	(*Queued)(nil),                 // 25: lockstep.v1.Queued
+	(*Release)(nil),                // 26: lockstep.v1.Release
+	(*Released)(nil),               // 27: lockstep.v1.Released
+	(*Convert)(nil),                // 28: lockstep.v1.Convert
+	(*Extend)(nil),                 // 29: lockstep.v1.Extend
+	(*AcquireLease)(nil),           // 30: lockstep.v1.AcquireLease
+	(*ExtendLease)(nil),            // 31: lockstep.v1.ExtendLease
+	(*ReleaseLease)(nil),           // 32: lockstep.v1.ReleaseLease
+	(*AwaitLease)(nil),             // 33: lockstep.v1.AwaitLease
+	(*ChangeKeys)(nil),             // 34: lockstep.v1.ChangeKeys
+	(*KeyChange)(nil),              // 35: lockstep.v1.KeyChange
+	(*Keys)(nil),                   // 36: lockstep.v1.Keys
+	(*KeyState)(nil),               // 37: lockstep.v1.KeyState
+	(*ShareScript)(nil),            // 38: lockstep.v1.ShareScript
+	(*Script)(nil),                 // 39: lockstep.v1.Script
+	(*Leased)(nil),                 // 40: lockstep.v1.Leased
+	(*SetValue)(nil),               // 41: lockstep.v1.SetValue
+	(*ValueSet)(nil),               // 42: lockstep.v1.ValueSet
+	(*Revoke)(nil),                 // 43: lockstep.v1.Revoke
+	(*Revoked)(nil),                // 44: lockstep.v1.Revoked
+	(*RevocationSeen)(nil),         // 45: lockstep.v1.RevocationSeen
+	(*Cancel)(nil),                 // 46: lockstep.v1.Cancel
+	(*Cancelled)(nil),              // 47: lockstep.v1.Cancelled
+	(*GetSession)(nil),             // 48: lockstep.v1.GetSession
+	(*SessionState)(nil),           // 49: lockstep.v1.SessionState
+	(*HeldGrant)(nil),              // 50: lockstep.v1.HeldGrant
+	(*Validate)(nil),               // 51: lockstep.v1.Validate
+	(*Validated)(nil),              // 52: lockstep.v1.Validated
+	(*SendHeartbeats)(nil),         // 53: lockstep.v1.SendHeartbeats
+	(*Heartbeat)(nil),              // 54: lockstep.v1.Heartbeat
+	(*HeartbeatReply)(nil),         // 55: lockstep.v1.HeartbeatReply
+	(*HeartbeatResult)(nil),        // 56: lockstep.v1.HeartbeatResult
+	(*WatchRequest)(nil),           // 57: lockstep.v1.WatchRequest
+	(*ConfirmWatches)(nil),         // 58: lockstep.v1.ConfirmWatches
+	(*StartWatch)(nil),             // 59: lockstep.v1.StartWatch
+	(*StopWatch)(nil),              // 60: lockstep.v1.StopWatch
+	(*WatchFrame)(nil),             // 61: lockstep.v1.WatchFrame
+	(*WatchConfirmed)(nil),         // 62: lockstep.v1.WatchConfirmed
+	(*WatchStarted)(nil),           // 63: lockstep.v1.WatchStarted
+	(*WatchEvents)(nil),            // 64: lockstep.v1.WatchEvents
+	(*WatchEnded)(nil),             // 65: lockstep.v1.WatchEnded
+	(*SessionEvents)(nil),          // 66: lockstep.v1.SessionEvents
+	(*Consistency)(nil),            // 67: lockstep.v1.Consistency
+	(*ReadInfo)(nil),               // 68: lockstep.v1.ReadInfo
+	(*ClockMark)(nil),              // 69: lockstep.v1.ClockMark
+	(*ListLocks)(nil),              // 70: lockstep.v1.ListLocks
+	(*LockSearch)(nil),             // 71: lockstep.v1.LockSearch
+	(*LockList)(nil),               // 72: lockstep.v1.LockList
+	(*ListSessions)(nil),           // 73: lockstep.v1.ListSessions
+	(*SessionSearch)(nil),          // 74: lockstep.v1.SessionSearch
+	(*SessionList)(nil),            // 75: lockstep.v1.SessionList
+	(*ListWaiters)(nil),            // 76: lockstep.v1.ListWaiters
+	(*WaiterList)(nil),             // 77: lockstep.v1.WaiterList
+	(*SetRules)(nil),               // 78: lockstep.v1.SetRules
+	(*ListRules)(nil),              // 79: lockstep.v1.ListRules
+	(*RuleList)(nil),               // 80: lockstep.v1.RuleList
+	(*ListDeadlocks)(nil),          // 81: lockstep.v1.ListDeadlocks
+	(*DeadlockList)(nil),           // 82: lockstep.v1.DeadlockList
+	(*GetWaitGraph)(nil),           // 83: lockstep.v1.GetWaitGraph
+	(*WaitGraph)(nil),              // 84: lockstep.v1.WaitGraph
+	(*BlockingLock)(nil),           // 85: lockstep.v1.BlockingLock
+	(*BlockedRequest)(nil),         // 86: lockstep.v1.BlockedRequest
+	(*Explain)(nil),                // 87: lockstep.v1.Explain
+	(*Explanation)(nil),            // 88: lockstep.v1.Explanation
+	(*Description)(nil),            // 89: lockstep.v1.Description
+	(*Advice)(nil),                 // 90: lockstep.v1.Advice
+	(*ExplainedWaiter)(nil),        // 91: lockstep.v1.ExplainedWaiter
+	(*InTheWay)(nil),               // 92: lockstep.v1.InTheWay
+	(*GetACL)(nil),                 // 93: lockstep.v1.GetACL
+	(*ACL)(nil),                    // 94: lockstep.v1.ACL
+	(*Usage)(nil),                  // 95: lockstep.v1.Usage
+	(*ListLeftovers)(nil),          // 96: lockstep.v1.ListLeftovers
+	(*LeftoverList)(nil),           // 97: lockstep.v1.LeftoverList
+	(*Leftover)(nil),               // 98: lockstep.v1.Leftover
+	(*AccessRule)(nil),             // 99: lockstep.v1.AccessRule
+	(*Quota)(nil),                  // 100: lockstep.v1.Quota
+	(*RevokedCertificate)(nil),     // 101: lockstep.v1.RevokedCertificate
+	(*Password)(nil),               // 102: lockstep.v1.Password
+	(*SetACL)(nil),                 // 103: lockstep.v1.SetACL
+	(*ListMembers)(nil),            // 104: lockstep.v1.ListMembers
+	(*ChangeMember)(nil),           // 105: lockstep.v1.ChangeMember
+	(*MemberList)(nil),             // 106: lockstep.v1.MemberList
+	(*MemberInfo)(nil),             // 107: lockstep.v1.MemberInfo
+	(*ListHistory)(nil),            // 108: lockstep.v1.ListHistory
+	(*HistoryPosition)(nil),        // 109: lockstep.v1.HistoryPosition
+	(*History)(nil),                // 110: lockstep.v1.History
+	(*HistorySource)(nil),          // 111: lockstep.v1.HistorySource
+	(*HistoryGap)(nil),             // 112: lockstep.v1.HistoryGap
+	(*GetCluster)(nil),             // 113: lockstep.v1.GetCluster
+	(*Cluster)(nil),                // 114: lockstep.v1.Cluster
+	(*GetStatus)(nil),              // 115: lockstep.v1.GetStatus
+	(*Status)(nil),                 // 116: lockstep.v1.Status
+	(*SplitBrain)(nil),             // 117: lockstep.v1.SplitBrain
+	(*Distance)(nil),               // 118: lockstep.v1.Distance
+	(*Certificates)(nil),           // 119: lockstep.v1.Certificates
+	(*Authority)(nil),              // 120: lockstep.v1.Authority
+	(*ScheduledBackups)(nil),       // 121: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),          // 122: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),            // 123: lockstep.v1.BackupFrame
+	(*FollowRequest)(nil),          // 124: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),         // 125: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),    // 126: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),    // 127: lockstep.v1.BindSessionResponse
+	(*EndSessionResponse)(nil),     // 128: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil), // 129: lockstep.v1.SendHeartbeatsResponse
+	(*GetSessionResponse)(nil),     // 130: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),   // 131: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),        // 132: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),        // 133: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),         // 134: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),        // 135: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),         // 136: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),       // 137: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),       // 138: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),         // 139: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil), // 140: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),       // 141: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),      // 142: lockstep.v1.ListRulesResponse
+	(*ListLocksResponse)(nil),      // 143: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),    // 144: lockstep.v1.ListWaitersResponse
+	(*ListLeftoversResponse)(nil),  // 145: lockstep.v1.ListLeftoversResponse
+	(*ListDeadlocksResponse)(nil),  // 146: lockstep.v1.ListDeadlocksResponse
+	(*GetWaitGraphResponse)(nil),   // 147: lockstep.v1.GetWaitGraphResponse
+	(*ExplainResponse)(nil),        // 148: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),    // 149: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),      // 150: lockstep.v1.GetStatusResponse
+	(*GetClusterResponse)(nil),     // 151: lockstep.v1.GetClusterResponse
+	(*ListMembersResponse)(nil),    // 152: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),   // 153: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),         // 154: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),         // 155: lockstep.v1.SetACLResponse
+	(*GetRoutesResponse)(nil),      // 156: lockstep.v1.GetRoutesResponse
+	(*GetRangeResponse)(nil),       // 157: lockstep.v1.GetRangeResponse
+	(*InitRoutesResponse)(nil),     // 158: lockstep.v1.InitRoutesResponse
+	(*SetClustersResponse)(nil),    // 159: lockstep.v1.SetClustersResponse
+	(*SetRoutesResponse)(nil),      // 160: lockstep.v1.SetRoutesResponse
+	(*SpreadResponse)(nil),         // 161: lockstep.v1.SpreadResponse
+	(*DrainResponse)(nil),          // 162: lockstep.v1.DrainResponse
+	(*CopyValuesResponse)(nil),     // 163: lockstep.v1.CopyValuesResponse
+	(*GiveRangeResponse)(nil),      // 164: lockstep.v1.GiveRangeResponse
+	(*GetRoutes)(nil),              // 165: lockstep.v1.GetRoutes
+	(*Routes)(nil),                 // 166: lockstep.v1.Routes
+	(*Draining)(nil),               // 167: lockstep.v1.Draining
+	(*GetRange)(nil),               // 168: lockstep.v1.GetRange
+	(*RangeState)(nil),             // 169: lockstep.v1.RangeState
+	(*InitRoutes)(nil),             // 170: lockstep.v1.InitRoutes
+	(*SetClusters)(nil),            // 171: lockstep.v1.SetClusters
+	(*SetRoutes)(nil),              // 172: lockstep.v1.SetRoutes
+	(*Spread)(nil),                 // 173: lockstep.v1.Spread
+	(*Drain)(nil),                  // 174: lockstep.v1.Drain
+	(*Drained)(nil),                // 175: lockstep.v1.Drained
+	(*CopyValues)(nil),             // 176: lockstep.v1.CopyValues
+	(*GiveRange)(nil),              // 177: lockstep.v1.GiveRange
+	(*OpenSession_Outer)(nil),      // 178: lockstep.v1.OpenSession.Outer
+	(*Description_Holder)(nil),     // 179: lockstep.v1.Description.Holder
+	(*Description_Request)(nil),    // 180: lockstep.v1.Description.Request
+	(*Cluster_Node)(nil),           // 181: lockstep.v1.Cluster.Node
+	(*Cluster_Finding)(nil),        // 182: lockstep.v1.Cluster.Finding
+	(*Member)(nil),                 // 183: lockstep.v1.Member
+	(*Problem)(nil),                // 184: lockstep.v1.Problem
+	(*Refusal)(nil),                // 185: lockstep.v1.Refusal
+	(*Position)(nil),               // 186: lockstep.v1.Position
+	(Mode)(0),                      // 187: lockstep.v1.Mode
+	(*LockRequest)(nil),            // 188: lockstep.v1.LockRequest
+	(*Grant)(nil),                  // 189: lockstep.v1.Grant
+	(KeyAction)(0),                 // 190: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),            // 191: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                 // 192: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),            // 193: lockstep.v1.WaitOutcome
+	(*RouteTable)(nil),             // 194: lockstep.v1.RouteTable
+	(*Event)(nil),                  // 195: lockstep.v1.Event
+	(*Lock)(nil),                   // 196: lockstep.v1.Lock
+	(Policy)(0),                    // 197: lockstep.v1.Policy
+	(DeadlockScheme)(0),            // 198: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                  // 199: lockstep.v1.Rules
+	(*Deadlock)(nil),               // 200: lockstep.v1.Deadlock
+	(*LockDelay)(nil),              // 201: lockstep.v1.LockDelay
+	(*Attempts)(nil),               // 202: lockstep.v1.Attempts
+	(*Range)(nil),                  // 203: lockstep.v1.Range
+	(*CopiedValue)(nil),            // 204: lockstep.v1.CopiedValue
+	(*FederatedCluster)(nil),       // 205: lockstep.v1.FederatedCluster
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -16002,415 +15376,399 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	11,  // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	12,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	190, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	190, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	191, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	183, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	183, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	184, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	10,  // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	17,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	19,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
-	21,  // 11: lockstep.v1.ClientFrame.take_over_session:type_name -> lockstep.v1.TakeOverSession
-	23,  // 12: lockstep.v1.ClientFrame.leave_session:type_name -> lockstep.v1.LeaveSession
-	24,  // 13: lockstep.v1.ClientFrame.end_session:type_name -> lockstep.v1.EndSession
-	26,  // 14: lockstep.v1.ClientFrame.acquire:type_name -> lockstep.v1.Acquire
-	29,  // 15: lockstep.v1.ClientFrame.release:type_name -> lockstep.v1.Release
-	50,  // 16: lockstep.v1.ClientFrame.cancel:type_name -> lockstep.v1.Cancel
-	52,  // 17: lockstep.v1.ClientFrame.get_session:type_name -> lockstep.v1.GetSession
-	55,  // 18: lockstep.v1.ClientFrame.validate:type_name -> lockstep.v1.Validate
-	74,  // 19: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
-	77,  // 20: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
-	80,  // 21: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
-	119, // 22: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
-	31,  // 23: lockstep.v1.ClientFrame.convert:type_name -> lockstep.v1.Convert
-	32,  // 24: lockstep.v1.ClientFrame.extend:type_name -> lockstep.v1.Extend
-	82,  // 25: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
-	83,  // 26: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
-	85,  // 27: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
-	91,  // 28: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
-	87,  // 29: lockstep.v1.ClientFrame.get_wait_graph:type_name -> lockstep.v1.GetWaitGraph
-	44,  // 30: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
-	46,  // 31: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
-	48,  // 32: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
-	49,  // 33: lockstep.v1.ClientFrame.shorten_ttl:type_name -> lockstep.v1.ShortenTTL
-	57,  // 34: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
-	108, // 35: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
-	109, // 36: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
-	117, // 37: lockstep.v1.ClientFrame.get_cluster:type_name -> lockstep.v1.GetCluster
-	112, // 38: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
-	107, // 39: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
-	97,  // 40: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
-	100, // 41: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
-	33,  // 42: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
-	34,  // 43: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
-	35,  // 44: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
-	36,  // 45: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
-	37,  // 46: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
-	41,  // 47: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
-	172, // 48: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
-	175, // 49: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
-	177, // 50: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
-	178, // 51: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
-	179, // 52: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
-	180, // 53: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
-	181, // 54: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
-	183, // 55: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
-	184, // 56: lockstep.v1.ClientFrame.give_range:type_name -> lockstep.v1.GiveRange
-	191, // 57: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	192, // 58: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
-	18,  // 59: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 60: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 61: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	25,  // 62: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
-	27,  // 63: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
-	28,  // 64: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
-	30,  // 65: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	51,  // 66: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	53,  // 67: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	56,  // 68: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	76,  // 69: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	79,  // 70: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	81,  // 71: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	120, // 72: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	70,  // 73: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	84,  // 74: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	86,  // 75: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	92,  // 76: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
-	88,  // 77: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
-	45,  // 78: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
-	47,  // 79: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	59,  // 80: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	110, // 81: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	118, // 82: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
-	114, // 83: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	98,  // 84: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	101, // 85: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
-	43,  // 86: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
-	39,  // 87: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
-	42,  // 88: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
-	173, // 89: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
-	176, // 90: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
-	182, // 91: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
-	193, // 92: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	185, // 93: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	193, // 94: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	193, // 95: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	193, // 96: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
-	16,  // 97: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 98: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	193, // 99: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
-	16,  // 100: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	194, // 101: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	195, // 102: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	196, // 103: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	196, // 104: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	193, // 105: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	193, // 106: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
-	16,  // 107: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	193, // 108: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
-	16,  // 109: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	194, // 110: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
-	16,  // 111: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	194, // 112: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	195, // 113: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
-	38,  // 114: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
-	197, // 115: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
-	40,  // 116: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
-	193, // 117: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
-	196, // 118: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	196, // 119: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	193, // 120: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
-	16,  // 121: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	193, // 122: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
-	16,  // 123: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	193, // 124: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	16,  // 125: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 126: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 127: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
-	2,   // 128: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	196, // 129: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	196, // 130: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	193, // 131: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	198, // 132: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	54,  // 133: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	199, // 134: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	200, // 135: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	193, // 136: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	15,  // 137: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
-	196, // 138: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	196, // 139: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	193, // 140: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	58,  // 141: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
-	60,  // 142: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	3,   // 143: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	193, // 144: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
-	63,  // 145: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	64,  // 146: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	62,  // 147: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
-	193, // 148: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
-	67,  // 149: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	76,  // 150: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	68,  // 151: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	69,  // 152: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	66,  // 153: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
-	191, // 154: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
-	193, // 155: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	201, // 156: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
-	202, // 157: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	193, // 158: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
-	4,   // 159: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	193, // 160: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	202, // 161: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	193, // 162: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
-	73,  // 163: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
-	201, // 164: lockstep.v1.ReadInfo.routes:type_name -> lockstep.v1.RouteTable
-	71,  // 165: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	75,  // 166: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
-	5,   // 167: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
-	203, // 168: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	72,  // 169: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	198, // 170: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
-	71,  // 171: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	78,  // 172: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
-	6,   // 173: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
-	198, // 174: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	72,  // 175: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	71,  // 176: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	199, // 177: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	72,  // 178: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
-	16,  // 179: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	204, // 180: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	205, // 181: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	71,  // 182: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	206, // 183: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	72,  // 184: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	71,  // 185: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	207, // 186: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	72,  // 187: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	71,  // 188: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
-	89,  // 189: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
-	198, // 190: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
-	72,  // 191: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
-	196, // 192: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
-	208, // 193: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
-	90,  // 194: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
-	209, // 195: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
-	199, // 196: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
-	89,  // 197: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
-	71,  // 198: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	203, // 199: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	206, // 200: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	95,  // 201: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	198, // 202: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	72,  // 203: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	93,  // 204: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
-	186, // 205: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
-	187, // 206: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
-	94,  // 207: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
-	199, // 208: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	96,  // 209: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
-	194, // 210: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
-	196, // 211: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
-	208, // 212: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
-	199, // 213: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
-	71,  // 214: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	103, // 215: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	104, // 216: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	105, // 217: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	72,  // 218: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	99,  // 219: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	106, // 220: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	71,  // 221: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
-	102, // 222: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
-	102, // 223: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
-	72,  // 224: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
-	7,   // 225: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
-	16,  // 226: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	98,  // 227: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	106, // 228: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
-	8,   // 229: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	111, // 230: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	190, // 231: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	113, // 232: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	113, // 233: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	116, // 234: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	115, // 235: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	113, // 236: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	113, // 237: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	188, // 238: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
-	189, // 239: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
-	190, // 240: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	190, // 241: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	193, // 242: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	125, // 243: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	123, // 244: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	122, // 245: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	121, // 246: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
-	124, // 247: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
-	191, // 248: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	53,  // 249: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	70,  // 250: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	15,  // 251: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
-	18,  // 252: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	20,  // 253: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	22,  // 254: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	25,  // 255: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
-	25,  // 256: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	59,  // 257: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	25,  // 258: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
-	53,  // 259: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	79,  // 260: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	27,  // 261: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 262: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	27,  // 263: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 264: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	27,  // 265: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	30,  // 266: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	51,  // 267: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	56,  // 268: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	45,  // 269: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	47,  // 270: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	25,  // 271: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	25,  // 272: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	84,  // 273: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	76,  // 274: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	81,  // 275: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	101, // 276: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
-	86,  // 277: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	88,  // 278: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
-	92,  // 279: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	114, // 280: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	120, // 281: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	118, // 282: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
-	110, // 283: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	110, // 284: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	98,  // 285: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	25,  // 286: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	173, // 287: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
-	176, // 288: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
-	25,  // 289: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
-	25,  // 290: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
-	25,  // 291: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
-	25,  // 292: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
-	182, // 293: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
-	25,  // 294: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
-	25,  // 295: lockstep.v1.GiveRangeResponse.done:type_name -> lockstep.v1.Done
-	71,  // 296: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
-	201, // 297: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
-	174, // 298: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
-	210, // 299: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
-	210, // 300: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
-	203, // 301: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
-	211, // 302: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
-	16,  // 303: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 304: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
-	212, // 305: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
-	16,  // 306: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
-	201, // 307: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
-	16,  // 308: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
-	16,  // 309: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
-	210, // 310: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
-	193, // 311: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
-	16,  // 312: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
-	210, // 313: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
-	211, // 314: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
-	16,  // 315: lockstep.v1.GiveRange.header:type_name -> lockstep.v1.RequestHeader
-	196, // 316: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
-	190, // 317: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
-	120, // 318: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
-	17,  // 319: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	19,  // 320: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	21,  // 321: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
-	23,  // 322: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
-	24,  // 323: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	57,  // 324: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	49,  // 325: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
-	52,  // 326: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	77,  // 327: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	128, // 328: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	26,  // 329: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	31,  // 330: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	32,  // 331: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	29,  // 332: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	50,  // 333: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	55,  // 334: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	44,  // 335: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	46,  // 336: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	48,  // 337: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	82,  // 338: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	83,  // 339: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	74,  // 340: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	80,  // 341: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	100, // 342: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
-	85,  // 343: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	87,  // 344: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
-	91,  // 345: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	112, // 346: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	63,  // 347: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
-	119, // 348: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	117, // 349: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
-	108, // 350: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	109, // 351: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	97,  // 352: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	107, // 353: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	172, // 354: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
-	175, // 355: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
-	177, // 356: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
-	178, // 357: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
-	179, // 358: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
-	180, // 359: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
-	181, // 360: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
-	183, // 361: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
-	184, // 362: lockstep.v1.ClusterService.GiveRange:input_type -> lockstep.v1.GiveRange
-	126, // 363: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	130, // 364: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	131, // 365: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	132, // 366: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
-	133, // 367: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
-	134, // 368: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	135, // 369: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	136, // 370: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
-	137, // 371: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	138, // 372: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	129, // 373: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	139, // 374: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	140, // 375: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	141, // 376: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	142, // 377: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	143, // 378: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	144, // 379: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	145, // 380: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	146, // 381: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	147, // 382: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	148, // 383: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	149, // 384: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	150, // 385: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	151, // 386: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	152, // 387: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
-	153, // 388: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	154, // 389: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
-	155, // 390: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	156, // 391: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	65,  // 392: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	157, // 393: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	158, // 394: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
-	159, // 395: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	160, // 396: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	161, // 397: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	162, // 398: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	163, // 399: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
-	164, // 400: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
-	165, // 401: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
-	166, // 402: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
-	167, // 403: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
-	168, // 404: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
-	169, // 405: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
-	170, // 406: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
-	171, // 407: lockstep.v1.ClusterService.GiveRange:output_type -> lockstep.v1.GiveRangeResponse
-	127, // 408: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	364, // [364:409] is the sub-list for method output_type
-	319, // [319:364] is the sub-list for method input_type
-	319, // [319:319] is the sub-list for extension type_name
-	319, // [319:319] is the sub-list for extension extendee
-	0,   // [0:319] is the sub-list for field type_name
+	21,  // 11: lockstep.v1.ClientFrame.end_session:type_name -> lockstep.v1.EndSession
+	23,  // 12: lockstep.v1.ClientFrame.acquire:type_name -> lockstep.v1.Acquire
+	26,  // 13: lockstep.v1.ClientFrame.release:type_name -> lockstep.v1.Release
+	46,  // 14: lockstep.v1.ClientFrame.cancel:type_name -> lockstep.v1.Cancel
+	48,  // 15: lockstep.v1.ClientFrame.get_session:type_name -> lockstep.v1.GetSession
+	51,  // 16: lockstep.v1.ClientFrame.validate:type_name -> lockstep.v1.Validate
+	70,  // 17: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
+	73,  // 18: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
+	76,  // 19: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
+	115, // 20: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
+	28,  // 21: lockstep.v1.ClientFrame.convert:type_name -> lockstep.v1.Convert
+	29,  // 22: lockstep.v1.ClientFrame.extend:type_name -> lockstep.v1.Extend
+	78,  // 23: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
+	79,  // 24: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
+	81,  // 25: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
+	87,  // 26: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
+	83,  // 27: lockstep.v1.ClientFrame.get_wait_graph:type_name -> lockstep.v1.GetWaitGraph
+	41,  // 28: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
+	43,  // 29: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
+	45,  // 30: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
+	53,  // 31: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
+	104, // 32: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
+	105, // 33: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
+	113, // 34: lockstep.v1.ClientFrame.get_cluster:type_name -> lockstep.v1.GetCluster
+	108, // 35: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
+	103, // 36: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
+	93,  // 37: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
+	96,  // 38: lockstep.v1.ClientFrame.list_leftovers:type_name -> lockstep.v1.ListLeftovers
+	30,  // 39: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
+	31,  // 40: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
+	32,  // 41: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
+	33,  // 42: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
+	34,  // 43: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
+	38,  // 44: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
+	165, // 45: lockstep.v1.ClientFrame.get_routes:type_name -> lockstep.v1.GetRoutes
+	168, // 46: lockstep.v1.ClientFrame.get_range:type_name -> lockstep.v1.GetRange
+	170, // 47: lockstep.v1.ClientFrame.init_routes:type_name -> lockstep.v1.InitRoutes
+	171, // 48: lockstep.v1.ClientFrame.set_clusters:type_name -> lockstep.v1.SetClusters
+	172, // 49: lockstep.v1.ClientFrame.set_routes:type_name -> lockstep.v1.SetRoutes
+	173, // 50: lockstep.v1.ClientFrame.spread:type_name -> lockstep.v1.Spread
+	174, // 51: lockstep.v1.ClientFrame.drain:type_name -> lockstep.v1.Drain
+	176, // 52: lockstep.v1.ClientFrame.copy_values:type_name -> lockstep.v1.CopyValues
+	177, // 53: lockstep.v1.ClientFrame.give_range:type_name -> lockstep.v1.GiveRange
+	184, // 54: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	185, // 55: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
+	18,  // 56: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 57: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 58: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
+	24,  // 59: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
+	25,  // 60: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
+	27,  // 61: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
+	47,  // 62: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	49,  // 63: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	52,  // 64: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	72,  // 65: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	75,  // 66: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	77,  // 67: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	116, // 68: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	66,  // 69: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	80,  // 70: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	82,  // 71: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	88,  // 72: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	84,  // 73: lockstep.v1.NodeFrame.wait_graph:type_name -> lockstep.v1.WaitGraph
+	42,  // 74: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 75: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
+	55,  // 76: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	106, // 77: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	114, // 78: lockstep.v1.NodeFrame.cluster:type_name -> lockstep.v1.Cluster
+	110, // 79: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	94,  // 80: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	97,  // 81: lockstep.v1.NodeFrame.leftover_list:type_name -> lockstep.v1.LeftoverList
+	40,  // 82: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
+	36,  // 83: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
+	39,  // 84: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
+	166, // 85: lockstep.v1.NodeFrame.routes:type_name -> lockstep.v1.Routes
+	169, // 86: lockstep.v1.NodeFrame.range_state:type_name -> lockstep.v1.RangeState
+	175, // 87: lockstep.v1.NodeFrame.drained:type_name -> lockstep.v1.Drained
+	186, // 88: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	178, // 89: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	186, // 90: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	186, // 91: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	16,  // 92: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
+	186, // 93: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	16,  // 94: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
+	187, // 95: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	188, // 96: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	189, // 97: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	189, // 98: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	186, // 99: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	186, // 100: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	16,  // 101: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
+	186, // 102: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	16,  // 103: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
+	187, // 104: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	16,  // 105: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
+	187, // 106: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	188, // 107: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	35,  // 108: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
+	190, // 109: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	37,  // 110: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
+	186, // 111: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	189, // 112: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	189, // 113: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	186, // 114: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	16,  // 115: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
+	186, // 116: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	16,  // 117: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
+	186, // 118: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	16,  // 119: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 120: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
+	2,   // 121: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
+	189, // 122: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	189, // 123: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	186, // 124: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	191, // 125: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	50,  // 126: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	192, // 127: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	193, // 128: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	186, // 129: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	15,  // 130: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
+	189, // 131: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	189, // 132: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	186, // 133: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	54,  // 134: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
+	56,  // 135: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	3,   // 136: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
+	186, // 137: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	59,  // 138: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	60,  // 139: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	58,  // 140: lockstep.v1.WatchRequest.confirm:type_name -> lockstep.v1.ConfirmWatches
+	186, // 141: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	63,  // 142: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	72,  // 143: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	64,  // 144: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	65,  // 145: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	62,  // 146: lockstep.v1.WatchFrame.confirmed:type_name -> lockstep.v1.WatchConfirmed
+	184, // 147: lockstep.v1.WatchFrame.unconfirmed:type_name -> lockstep.v1.Problem
+	186, // 148: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	194, // 149: lockstep.v1.WatchStarted.routes:type_name -> lockstep.v1.RouteTable
+	195, // 150: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	186, // 151: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	4,   // 152: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	186, // 153: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	195, // 154: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	186, // 155: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	69,  // 156: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
+	194, // 157: lockstep.v1.ReadInfo.routes:type_name -> lockstep.v1.RouteTable
+	67,  // 158: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	71,  // 159: lockstep.v1.ListLocks.search:type_name -> lockstep.v1.LockSearch
+	5,   // 160: lockstep.v1.LockSearch.order:type_name -> lockstep.v1.LockSearch.Order
+	196, // 161: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	68,  // 162: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	191, // 163: lockstep.v1.LockList.sessions:type_name -> lockstep.v1.SessionInfo
+	67,  // 164: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	74,  // 165: lockstep.v1.ListSessions.search:type_name -> lockstep.v1.SessionSearch
+	6,   // 166: lockstep.v1.SessionSearch.order:type_name -> lockstep.v1.SessionSearch.Order
+	191, // 167: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	68,  // 168: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	67,  // 169: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	192, // 170: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	68,  // 171: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	16,  // 172: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	197, // 173: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	198, // 174: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	67,  // 175: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	199, // 176: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	68,  // 177: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	67,  // 178: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	200, // 179: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	68,  // 180: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	67,  // 181: lockstep.v1.GetWaitGraph.consistency:type_name -> lockstep.v1.Consistency
+	85,  // 182: lockstep.v1.WaitGraph.roots:type_name -> lockstep.v1.BlockingLock
+	191, // 183: lockstep.v1.WaitGraph.sessions:type_name -> lockstep.v1.SessionInfo
+	68,  // 184: lockstep.v1.WaitGraph.info:type_name -> lockstep.v1.ReadInfo
+	189, // 185: lockstep.v1.BlockingLock.holders:type_name -> lockstep.v1.Grant
+	201, // 186: lockstep.v1.BlockingLock.lock_delay:type_name -> lockstep.v1.LockDelay
+	86,  // 187: lockstep.v1.BlockingLock.requests:type_name -> lockstep.v1.BlockedRequest
+	202, // 188: lockstep.v1.BlockingLock.attempts:type_name -> lockstep.v1.Attempts
+	192, // 189: lockstep.v1.BlockedRequest.waiter:type_name -> lockstep.v1.Waiter
+	85,  // 190: lockstep.v1.BlockedRequest.holds:type_name -> lockstep.v1.BlockingLock
+	67,  // 191: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	196, // 192: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	199, // 193: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	91,  // 194: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	191, // 195: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	68,  // 196: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	89,  // 197: lockstep.v1.Explanation.description:type_name -> lockstep.v1.Description
+	179, // 198: lockstep.v1.Description.holders:type_name -> lockstep.v1.Description.Holder
+	180, // 199: lockstep.v1.Description.requests:type_name -> lockstep.v1.Description.Request
+	90,  // 200: lockstep.v1.Description.advice:type_name -> lockstep.v1.Advice
+	192, // 201: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	92,  // 202: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
+	187, // 203: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
+	189, // 204: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
+	201, // 205: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
+	192, // 206: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
+	67,  // 207: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	99,  // 208: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	100, // 209: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	101, // 210: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	68,  // 211: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	95,  // 212: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	102, // 213: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	67,  // 214: lockstep.v1.ListLeftovers.consistency:type_name -> lockstep.v1.Consistency
+	98,  // 215: lockstep.v1.ListLeftovers.after:type_name -> lockstep.v1.Leftover
+	98,  // 216: lockstep.v1.LeftoverList.leftovers:type_name -> lockstep.v1.Leftover
+	68,  // 217: lockstep.v1.LeftoverList.info:type_name -> lockstep.v1.ReadInfo
+	7,   // 218: lockstep.v1.Leftover.kind:type_name -> lockstep.v1.Leftover.Kind
+	16,  // 219: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	94,  // 220: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	102, // 221: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	8,   // 222: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	107, // 223: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	183, // 224: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	109, // 225: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	109, // 226: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	112, // 227: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	111, // 228: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	109, // 229: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	109, // 230: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	181, // 231: lockstep.v1.Cluster.nodes:type_name -> lockstep.v1.Cluster.Node
+	182, // 232: lockstep.v1.Cluster.findings:type_name -> lockstep.v1.Cluster.Finding
+	183, // 233: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	183, // 234: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	186, // 235: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	121, // 236: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	119, // 237: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	118, // 238: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	117, // 239: lockstep.v1.Status.split_brain:type_name -> lockstep.v1.SplitBrain
+	120, // 240: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
+	184, // 241: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	49,  // 242: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	66,  // 243: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	15,  // 244: lockstep.v1.FollowResponse.answer:type_name -> lockstep.v1.NodeFrame
+	18,  // 245: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	20,  // 246: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	22,  // 247: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	55,  // 248: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	49,  // 249: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	75,  // 250: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	24,  // 251: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 252: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 253: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	25,  // 254: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	24,  // 255: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	27,  // 256: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	47,  // 257: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	52,  // 258: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	42,  // 259: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	44,  // 260: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	22,  // 261: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	22,  // 262: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	80,  // 263: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	72,  // 264: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	77,  // 265: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	97,  // 266: lockstep.v1.ListLeftoversResponse.leftover_list:type_name -> lockstep.v1.LeftoverList
+	82,  // 267: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	84,  // 268: lockstep.v1.GetWaitGraphResponse.wait_graph:type_name -> lockstep.v1.WaitGraph
+	88,  // 269: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	110, // 270: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	116, // 271: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	114, // 272: lockstep.v1.GetClusterResponse.cluster:type_name -> lockstep.v1.Cluster
+	106, // 273: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	106, // 274: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	94,  // 275: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	22,  // 276: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	166, // 277: lockstep.v1.GetRoutesResponse.routes:type_name -> lockstep.v1.Routes
+	169, // 278: lockstep.v1.GetRangeResponse.range_state:type_name -> lockstep.v1.RangeState
+	22,  // 279: lockstep.v1.InitRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 280: lockstep.v1.SetClustersResponse.done:type_name -> lockstep.v1.Done
+	22,  // 281: lockstep.v1.SetRoutesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 282: lockstep.v1.SpreadResponse.done:type_name -> lockstep.v1.Done
+	175, // 283: lockstep.v1.DrainResponse.drained:type_name -> lockstep.v1.Drained
+	22,  // 284: lockstep.v1.CopyValuesResponse.done:type_name -> lockstep.v1.Done
+	22,  // 285: lockstep.v1.GiveRangeResponse.done:type_name -> lockstep.v1.Done
+	67,  // 286: lockstep.v1.GetRoutes.consistency:type_name -> lockstep.v1.Consistency
+	194, // 287: lockstep.v1.Routes.table:type_name -> lockstep.v1.RouteTable
+	167, // 288: lockstep.v1.Routes.draining:type_name -> lockstep.v1.Draining
+	203, // 289: lockstep.v1.Draining.range:type_name -> lockstep.v1.Range
+	203, // 290: lockstep.v1.GetRange.range:type_name -> lockstep.v1.Range
+	196, // 291: lockstep.v1.RangeState.locks:type_name -> lockstep.v1.Lock
+	204, // 292: lockstep.v1.RangeState.page:type_name -> lockstep.v1.CopiedValue
+	16,  // 293: lockstep.v1.InitRoutes.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 294: lockstep.v1.SetClusters.header:type_name -> lockstep.v1.RequestHeader
+	205, // 295: lockstep.v1.SetClusters.clusters:type_name -> lockstep.v1.FederatedCluster
+	16,  // 296: lockstep.v1.SetRoutes.header:type_name -> lockstep.v1.RequestHeader
+	194, // 297: lockstep.v1.SetRoutes.table:type_name -> lockstep.v1.RouteTable
+	16,  // 298: lockstep.v1.Spread.header:type_name -> lockstep.v1.RequestHeader
+	16,  // 299: lockstep.v1.Drain.header:type_name -> lockstep.v1.RequestHeader
+	203, // 300: lockstep.v1.Drain.range:type_name -> lockstep.v1.Range
+	186, // 301: lockstep.v1.Drained.position:type_name -> lockstep.v1.Position
+	16,  // 302: lockstep.v1.CopyValues.header:type_name -> lockstep.v1.RequestHeader
+	203, // 303: lockstep.v1.CopyValues.range:type_name -> lockstep.v1.Range
+	204, // 304: lockstep.v1.CopyValues.values:type_name -> lockstep.v1.CopiedValue
+	16,  // 305: lockstep.v1.GiveRange.header:type_name -> lockstep.v1.RequestHeader
+	189, // 306: lockstep.v1.Description.Holder.grant:type_name -> lockstep.v1.Grant
+	183, // 307: lockstep.v1.Cluster.Node.member:type_name -> lockstep.v1.Member
+	116, // 308: lockstep.v1.Cluster.Node.status:type_name -> lockstep.v1.Status
+	17,  // 309: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	19,  // 310: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	21,  // 311: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	53,  // 312: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	48,  // 313: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	73,  // 314: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	124, // 315: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	23,  // 316: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	28,  // 317: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	29,  // 318: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	26,  // 319: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	46,  // 320: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	51,  // 321: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	41,  // 322: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	43,  // 323: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	45,  // 324: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	78,  // 325: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	79,  // 326: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	70,  // 327: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	76,  // 328: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	96,  // 329: lockstep.v1.LockService.ListLeftovers:input_type -> lockstep.v1.ListLeftovers
+	81,  // 330: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	83,  // 331: lockstep.v1.LockService.GetWaitGraph:input_type -> lockstep.v1.GetWaitGraph
+	87,  // 332: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	108, // 333: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	59,  // 334: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
+	115, // 335: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	113, // 336: lockstep.v1.ClusterService.GetCluster:input_type -> lockstep.v1.GetCluster
+	104, // 337: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	105, // 338: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	93,  // 339: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	103, // 340: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	165, // 341: lockstep.v1.ClusterService.GetRoutes:input_type -> lockstep.v1.GetRoutes
+	168, // 342: lockstep.v1.ClusterService.GetRange:input_type -> lockstep.v1.GetRange
+	170, // 343: lockstep.v1.ClusterService.InitRoutes:input_type -> lockstep.v1.InitRoutes
+	171, // 344: lockstep.v1.ClusterService.SetClusters:input_type -> lockstep.v1.SetClusters
+	172, // 345: lockstep.v1.ClusterService.SetRoutes:input_type -> lockstep.v1.SetRoutes
+	173, // 346: lockstep.v1.ClusterService.Spread:input_type -> lockstep.v1.Spread
+	174, // 347: lockstep.v1.ClusterService.Drain:input_type -> lockstep.v1.Drain
+	176, // 348: lockstep.v1.ClusterService.CopyValues:input_type -> lockstep.v1.CopyValues
+	177, // 349: lockstep.v1.ClusterService.GiveRange:input_type -> lockstep.v1.GiveRange
+	122, // 350: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	126, // 351: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	127, // 352: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	128, // 353: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	129, // 354: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	130, // 355: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	131, // 356: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	125, // 357: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	132, // 358: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	133, // 359: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	134, // 360: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	135, // 361: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	136, // 362: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	137, // 363: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	138, // 364: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	139, // 365: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	140, // 366: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	141, // 367: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	142, // 368: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	143, // 369: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	144, // 370: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	145, // 371: lockstep.v1.LockService.ListLeftovers:output_type -> lockstep.v1.ListLeftoversResponse
+	146, // 372: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	147, // 373: lockstep.v1.LockService.GetWaitGraph:output_type -> lockstep.v1.GetWaitGraphResponse
+	148, // 374: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	149, // 375: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	61,  // 376: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	150, // 377: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	151, // 378: lockstep.v1.ClusterService.GetCluster:output_type -> lockstep.v1.GetClusterResponse
+	152, // 379: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	153, // 380: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	154, // 381: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	155, // 382: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	156, // 383: lockstep.v1.ClusterService.GetRoutes:output_type -> lockstep.v1.GetRoutesResponse
+	157, // 384: lockstep.v1.ClusterService.GetRange:output_type -> lockstep.v1.GetRangeResponse
+	158, // 385: lockstep.v1.ClusterService.InitRoutes:output_type -> lockstep.v1.InitRoutesResponse
+	159, // 386: lockstep.v1.ClusterService.SetClusters:output_type -> lockstep.v1.SetClustersResponse
+	160, // 387: lockstep.v1.ClusterService.SetRoutes:output_type -> lockstep.v1.SetRoutesResponse
+	161, // 388: lockstep.v1.ClusterService.Spread:output_type -> lockstep.v1.SpreadResponse
+	162, // 389: lockstep.v1.ClusterService.Drain:output_type -> lockstep.v1.DrainResponse
+	163, // 390: lockstep.v1.ClusterService.CopyValues:output_type -> lockstep.v1.CopyValuesResponse
+	164, // 391: lockstep.v1.ClusterService.GiveRange:output_type -> lockstep.v1.GiveRangeResponse
+	123, // 392: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	351, // [351:393] is the sub-list for method output_type
+	309, // [309:351] is the sub-list for method input_type
+	309, // [309:309] is the sub-list for extension type_name
+	309, // [309:309] is the sub-list for extension extendee
+	0,   // [0:309] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -16422,8 +15780,6 @@ func file_lockstep_v1_client_proto_init() {
 	file_lockstep_v1_client_proto_msgTypes[5].OneofWrappers = []any{
 		(*ClientFrame_OpenSession)(nil),
 		(*ClientFrame_BindSession)(nil),
-		(*ClientFrame_TakeOverSession)(nil),
-		(*ClientFrame_LeaveSession)(nil),
 		(*ClientFrame_EndSession)(nil),
 		(*ClientFrame_Acquire)(nil),
 		(*ClientFrame_Release)(nil),
@@ -16444,7 +15800,6 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_SetValue)(nil),
 		(*ClientFrame_Revoke)(nil),
 		(*ClientFrame_RevocationSeen)(nil),
-		(*ClientFrame_ShortenTtl)(nil),
 		(*ClientFrame_SendHeartbeats)(nil),
 		(*ClientFrame_ListMembers)(nil),
 		(*ClientFrame_ChangeMember)(nil),
@@ -16474,7 +15829,6 @@ func file_lockstep_v1_client_proto_init() {
 		(*NodeFrame_Refusal)(nil),
 		(*NodeFrame_SessionOpened)(nil),
 		(*NodeFrame_SessionBound)(nil),
-		(*NodeFrame_SessionTakenOver)(nil),
 		(*NodeFrame_Done)(nil),
 		(*NodeFrame_Granted)(nil),
 		(*NodeFrame_Queued)(nil),
@@ -16506,14 +15860,14 @@ func file_lockstep_v1_client_proto_init() {
 		(*NodeFrame_RangeState)(nil),
 		(*NodeFrame_Drained)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[24].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[35].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[52].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[21].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[32].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[48].OneofWrappers = []any{
 		(*WatchRequest_Start)(nil),
 		(*WatchRequest_Stop)(nil),
 		(*WatchRequest_Confirm)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[56].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[52].OneofWrappers = []any{
 		(*WatchFrame_Started)(nil),
 		(*WatchFrame_Listing)(nil),
 		(*WatchFrame_Events)(nil),
@@ -16521,24 +15875,24 @@ func file_lockstep_v1_client_proto_init() {
 		(*WatchFrame_Confirmed)(nil),
 		(*WatchFrame_Unconfirmed)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[62].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[73].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[111].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[118].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[58].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[69].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[107].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[114].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[120].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[116].OneofWrappers = []any{
 		(*FollowResponse_SessionState)(nil),
 		(*FollowResponse_SessionEvents)(nil),
 		(*FollowResponse_Answer)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[130].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[123].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[131].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[124].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -16548,7 +15902,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   181,
+			NumMessages:   174,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -294,12 +294,8 @@ const (
 	EventKind_EVENT_KIND_UNSPECIFIED EventKind = 0
 	// Node, Term.
 	EventKind_EVENT_KIND_LEADERSHIP_BEGAN EventKind = 1
-	// Session, Incarnation, Principal.
+	// Session, Principal.
 	EventKind_EVENT_KIND_SESSION_OPENED EventKind = 2
-	// Session, Incarnation.
-	EventKind_EVENT_KIND_SESSION_TAKEN_OVER EventKind = 3 // Incarnation is the new one.
-	// Session, Incarnation.
-	EventKind_EVENT_KIND_SESSION_LEFT EventKind = 4
 	// Session.
 	EventKind_EVENT_KIND_SESSION_JEOPARDY EventKind = 5 // The log has recorded silence for the first time.
 	// Session.
@@ -346,8 +342,6 @@ const (
 	// Path, Session, Owner, Mode, Token, Reason. The session of a persistent grant
 	// is over, and the grant has no owner any more.
 	EventKind_EVENT_KIND_LEFT_BEHIND EventKind = 22
-	// Session, TTL.
-	EventKind_EVENT_KIND_TTL_CHANGED EventKind = 23
 	// Path, Session, Owner, Mode, Token, Until (the new end of the hold).
 	EventKind_EVENT_KIND_EXTENDED EventKind = 27 // Only a key can get an earlier end, or none.
 	// Path ("/" or a namespace), Session, Principal.
@@ -360,8 +354,6 @@ var (
 		0:  "EVENT_KIND_UNSPECIFIED",
 		1:  "EVENT_KIND_LEADERSHIP_BEGAN",
 		2:  "EVENT_KIND_SESSION_OPENED",
-		3:  "EVENT_KIND_SESSION_TAKEN_OVER",
-		4:  "EVENT_KIND_SESSION_LEFT",
 		5:  "EVENT_KIND_SESSION_JEOPARDY",
 		6:  "EVENT_KIND_SESSION_ALIVE",
 		7:  "EVENT_KIND_SESSION_EXPIRED",
@@ -382,39 +374,35 @@ var (
 		26: "EVENT_KIND_ACL_SET",
 		21: "EVENT_KIND_REVOKING",
 		22: "EVENT_KIND_LEFT_BEHIND",
-		23: "EVENT_KIND_TTL_CHANGED",
 		27: "EVENT_KIND_EXTENDED",
 		28: "EVENT_KIND_ROUTES_SET",
 	}
 	EventKind_value = map[string]int32{
-		"EVENT_KIND_UNSPECIFIED":        0,
-		"EVENT_KIND_LEADERSHIP_BEGAN":   1,
-		"EVENT_KIND_SESSION_OPENED":     2,
-		"EVENT_KIND_SESSION_TAKEN_OVER": 3,
-		"EVENT_KIND_SESSION_LEFT":       4,
-		"EVENT_KIND_SESSION_JEOPARDY":   5,
-		"EVENT_KIND_SESSION_ALIVE":      6,
-		"EVENT_KIND_SESSION_EXPIRED":    7,
-		"EVENT_KIND_SESSION_ENDED":      8,
-		"EVENT_KIND_SESSION_GONE":       9,
-		"EVENT_KIND_QUEUED":             10,
-		"EVENT_KIND_GRANTED":            11,
-		"EVENT_KIND_REENTERED":          12,
-		"EVENT_KIND_LEFT_ONCE":          13,
-		"EVENT_KIND_GRANT_ENDED":        14,
-		"EVENT_KIND_WAIT_ENDED":         15,
-		"EVENT_KIND_CLOSED":             16,
-		"EVENT_KIND_REOPENED":           17,
-		"EVENT_KIND_CONVERTED":          18,
-		"EVENT_KIND_VALUE_SET":          19,
-		"EVENT_KIND_VALUE_CLEARED":      20,
-		"EVENT_KIND_RULES_SET":          25,
-		"EVENT_KIND_ACL_SET":            26,
-		"EVENT_KIND_REVOKING":           21,
-		"EVENT_KIND_LEFT_BEHIND":        22,
-		"EVENT_KIND_TTL_CHANGED":        23,
-		"EVENT_KIND_EXTENDED":           27,
-		"EVENT_KIND_ROUTES_SET":         28,
+		"EVENT_KIND_UNSPECIFIED":      0,
+		"EVENT_KIND_LEADERSHIP_BEGAN": 1,
+		"EVENT_KIND_SESSION_OPENED":   2,
+		"EVENT_KIND_SESSION_JEOPARDY": 5,
+		"EVENT_KIND_SESSION_ALIVE":    6,
+		"EVENT_KIND_SESSION_EXPIRED":  7,
+		"EVENT_KIND_SESSION_ENDED":    8,
+		"EVENT_KIND_SESSION_GONE":     9,
+		"EVENT_KIND_QUEUED":           10,
+		"EVENT_KIND_GRANTED":          11,
+		"EVENT_KIND_REENTERED":        12,
+		"EVENT_KIND_LEFT_ONCE":        13,
+		"EVENT_KIND_GRANT_ENDED":      14,
+		"EVENT_KIND_WAIT_ENDED":       15,
+		"EVENT_KIND_CLOSED":           16,
+		"EVENT_KIND_REOPENED":         17,
+		"EVENT_KIND_CONVERTED":        18,
+		"EVENT_KIND_VALUE_SET":        19,
+		"EVENT_KIND_VALUE_CLEARED":    20,
+		"EVENT_KIND_RULES_SET":        25,
+		"EVENT_KIND_ACL_SET":          26,
+		"EVENT_KIND_REVOKING":         21,
+		"EVENT_KIND_LEFT_BEHIND":      22,
+		"EVENT_KIND_EXTENDED":         27,
+		"EVENT_KIND_ROUTES_SET":       28,
 	}
 )
 
@@ -569,8 +557,6 @@ const (
 	Reason_REASON_SESSION_UNKNOWN Reason = 1
 	// The session has expired or ended, and its grants are being released.
 	Reason_REASON_SESSION_EXPIRED Reason = 2
-	// A newer incarnation has taken over the session.
-	Reason_REASON_SESSION_SUPERSEDED Reason = 3
 	// The secret or the principal does not match the session.
 	Reason_REASON_NOT_YOURS Reason = 4
 	// The client has acknowledged the response to this sequence number. It is never executed again.
@@ -593,8 +579,6 @@ const (
 	Reason_REASON_RESOURCE_EXHAUSTED Reason = 13
 	// The request is invalid. The detail says why.
 	Reason_REASON_INVALID Reason = 14
-	// The session was taken over recently, so its grants cannot be weakened yet. Retry later.
-	Reason_REASON_TAKEOVER_WAIT Reason = 15
 	// The command of the service belongs to another leadership.
 	Reason_REASON_STALE_TERM Reason = 16
 	// Another holder waits for a conversion, and each would wait for the other.
@@ -621,8 +605,6 @@ const (
 	Reason_REASON_REVOKED Reason = 20
 	// The token to be revoked does not belong to an existing grant.
 	Reason_REASON_NO_GRANT Reason = 21
-	// The TTL has changed since the version that the request names.
-	Reason_REASON_TTL_CHANGED Reason = 22
 	// The session's principal lacks a right. The detail names it.
 	Reason_REASON_FORBIDDEN Reason = 30
 	// The access control list would leave nobody to change it, or take that right from the caller.
@@ -655,7 +637,6 @@ var (
 		0:  "REASON_UNSPECIFIED",
 		1:  "REASON_SESSION_UNKNOWN",
 		2:  "REASON_SESSION_EXPIRED",
-		3:  "REASON_SESSION_SUPERSEDED",
 		4:  "REASON_NOT_YOURS",
 		5:  "REASON_SEQUENCE_ACKNOWLEDGED",
 		6:  "REASON_SEQUENCE_WINDOW",
@@ -667,7 +648,6 @@ var (
 		12: "REASON_ALREADY_WAITING",
 		13: "REASON_RESOURCE_EXHAUSTED",
 		14: "REASON_INVALID",
-		15: "REASON_TAKEOVER_WAIT",
 		16: "REASON_STALE_TERM",
 		17: "REASON_UPGRADE_CONFLICT",
 		24: "REASON_DEADLOCK",
@@ -680,7 +660,6 @@ var (
 		19: "REASON_NOT_EXCLUSIVE",
 		20: "REASON_REVOKED",
 		21: "REASON_NO_GRANT",
-		22: "REASON_TTL_CHANGED",
 		30: "REASON_FORBIDDEN",
 		31: "REASON_LOCKOUT",
 		32: "REASON_QUOTA",
@@ -698,7 +677,6 @@ var (
 		"REASON_UNSPECIFIED":           0,
 		"REASON_SESSION_UNKNOWN":       1,
 		"REASON_SESSION_EXPIRED":       2,
-		"REASON_SESSION_SUPERSEDED":    3,
 		"REASON_NOT_YOURS":             4,
 		"REASON_SEQUENCE_ACKNOWLEDGED": 5,
 		"REASON_SEQUENCE_WINDOW":       6,
@@ -710,7 +688,6 @@ var (
 		"REASON_ALREADY_WAITING":       12,
 		"REASON_RESOURCE_EXHAUSTED":    13,
 		"REASON_INVALID":               14,
-		"REASON_TAKEOVER_WAIT":         15,
 		"REASON_STALE_TERM":            16,
 		"REASON_UPGRADE_CONFLICT":      17,
 		"REASON_DEADLOCK":              24,
@@ -723,7 +700,6 @@ var (
 		"REASON_NOT_EXCLUSIVE":         19,
 		"REASON_REVOKED":               20,
 		"REASON_NO_GRANT":              21,
-		"REASON_TTL_CHANGED":           22,
 		"REASON_FORBIDDEN":             30,
 		"REASON_LOCKOUT":               31,
 		"REASON_QUOTA":                 32,
@@ -1745,25 +1721,22 @@ func (x *Value) GetGrant() uint64 {
 }
 
 type SessionInfo struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Session     uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Incarnation uint32                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	State       SessionStateKind       `protobuf:"varint,3,opt,name=state,proto3,enum=lockstep.v1.SessionStateKind" json:"state,omitempty"`
-	Principal   string                 `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
-	Label       string                 `protobuf:"bytes,5,opt,name=label,proto3" json:"label,omitempty"`
-	TtlNs       int64                  `protobuf:"varint,6,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
-	GraceNs     int64                  `protobuf:"varint,7,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`
-	Grants      uint32                 `protobuf:"varint,8,opt,name=grants,proto3" json:"grants,omitempty"`
-	Waiters     uint32                 `protobuf:"varint,9,opt,name=waiters,proto3" json:"waiters,omitempty"`
-	Opened      *Position              `protobuf:"bytes,10,opt,name=opened,proto3" json:"opened,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Session   uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	State     SessionStateKind       `protobuf:"varint,3,opt,name=state,proto3,enum=lockstep.v1.SessionStateKind" json:"state,omitempty"`
+	Principal string                 `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
+	Label     string                 `protobuf:"bytes,5,opt,name=label,proto3" json:"label,omitempty"`
+	TtlNs     int64                  `protobuf:"varint,6,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
+	GraceNs   int64                  `protobuf:"varint,7,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`
+	Grants    uint32                 `protobuf:"varint,8,opt,name=grants,proto3" json:"grants,omitempty"`
+	Waiters   uint32                 `protobuf:"varint,9,opt,name=waiters,proto3" json:"waiters,omitempty"`
+	Opened    *Position              `protobuf:"bytes,10,opt,name=opened,proto3" json:"opened,omitempty"`
 	// How long the session has been silent, according to the log.
 	SilenceNs      int64     `protobuf:"varint,11,opt,name=silence_ns,json=silenceNs,proto3" json:"silence_ns,omitempty"`
 	GrantsPosition *Position `protobuf:"bytes,12,opt,name=grants_position,json=grantsPosition,proto3" json:"grants_position,omitempty"`
 	// The client ended the session, and its grants are being released.
 	Ended    bool   `protobuf:"varint,13,opt,name=ended,proto3" json:"ended,omitempty"`
 	OpenedNs uint64 `protobuf:"varint,14,opt,name=opened_ns,json=openedNs,proto3" json:"opened_ns,omitempty"`
-	// The client has left the session to a process that will take it over. Nobody sends heartbeats meanwhile.
-	Left bool `protobuf:"varint,15,opt,name=left,proto3" json:"left,omitempty"`
 	// Only the leader knows the following fields. How long ago it received the last heartbeat, or 0 if it does not know.
 	HeardNs int64 `protobuf:"varint,16,opt,name=heard_ns,json=heardNs,proto3" json:"heard_ns,omitempty"`
 	// The session's recent requests per second, and the address from which they come.
@@ -1774,7 +1747,7 @@ type SessionInfo struct {
 	// The time until a lease ends, unless it is extended. 0 if it has no end or waits.
 	RemainingNs int64 `protobuf:"varint,20,opt,name=remaining_ns,json=remainingNs,proto3" json:"remaining_ns,omitempty"`
 	// It is about to end: it has missed heartbeats, or it is a lease of which little remains: at most a quarter of
-	// its TTL, and at most a minute. The second rule also applies to a session that its client has left.
+	// its TTL, and at most a minute.
 	Ending        bool `protobuf:"varint,21,opt,name=ending,proto3" json:"ending,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1813,13 +1786,6 @@ func (*SessionInfo) Descriptor() ([]byte, []int) {
 func (x *SessionInfo) GetSession() uint64 {
 	if x != nil {
 		return x.Session
-	}
-	return 0
-}
-
-func (x *SessionInfo) GetIncarnation() uint32 {
-	if x != nil {
-		return x.Incarnation
 	}
 	return 0
 }
@@ -1906,13 +1872,6 @@ func (x *SessionInfo) GetOpenedNs() uint64 {
 		return x.OpenedNs
 	}
 	return 0
-}
-
-func (x *SessionInfo) GetLeft() bool {
-	if x != nil {
-		return x.Left
-	}
-	return false
 }
 
 func (x *SessionInfo) GetHeardNs() int64 {
@@ -2051,16 +2010,15 @@ type Event struct {
 	Position *Position              `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
 	Kind     EventKind              `protobuf:"varint,2,opt,name=kind,proto3,enum=lockstep.v1.EventKind" json:"kind,omitempty"`
 	// Log time of the entry.
-	TimeNs      uint64 `protobuf:"varint,3,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
-	Path        string `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`
-	Session     uint64 `protobuf:"varint,5,opt,name=session,proto3" json:"session,omitempty"`
-	Incarnation uint32 `protobuf:"varint,6,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Owner       uint64 `protobuf:"varint,7,opt,name=owner,proto3" json:"owner,omitempty"`
-	Mode        Mode   `protobuf:"varint,8,opt,name=mode,proto3,enum=lockstep.v1.Mode" json:"mode,omitempty"`
-	Token       uint64 `protobuf:"varint,9,opt,name=token,proto3" json:"token,omitempty"`
-	Floor       uint64 `protobuf:"varint,10,opt,name=floor,proto3" json:"floor,omitempty"`
-	Count       uint32 `protobuf:"varint,11,opt,name=count,proto3" json:"count,omitempty"`
-	Waiter      uint64 `protobuf:"varint,12,opt,name=waiter,proto3" json:"waiter,omitempty"`
+	TimeNs  uint64 `protobuf:"varint,3,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
+	Path    string `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`
+	Session uint64 `protobuf:"varint,5,opt,name=session,proto3" json:"session,omitempty"`
+	Owner   uint64 `protobuf:"varint,7,opt,name=owner,proto3" json:"owner,omitempty"`
+	Mode    Mode   `protobuf:"varint,8,opt,name=mode,proto3,enum=lockstep.v1.Mode" json:"mode,omitempty"`
+	Token   uint64 `protobuf:"varint,9,opt,name=token,proto3" json:"token,omitempty"`
+	Floor   uint64 `protobuf:"varint,10,opt,name=floor,proto3" json:"floor,omitempty"`
+	Count   uint32 `protobuf:"varint,11,opt,name=count,proto3" json:"count,omitempty"`
+	Waiter  uint64 `protobuf:"varint,12,opt,name=waiter,proto3" json:"waiter,omitempty"`
 	// Log time at which a hold, a wait or a lock delay ends.
 	UntilNs uint64    `protobuf:"varint,13,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
 	Reason  EndReason `protobuf:"varint,14,opt,name=reason,proto3,enum=lockstep.v1.EndReason" json:"reason,omitempty"`
@@ -2078,8 +2036,6 @@ type Event struct {
 	Value *Value `protobuf:"bytes,30,opt,name=value,proto3" json:"value,omitempty"`
 	// With REVOKING: the number of the revocation.
 	Revocation uint64 `protobuf:"varint,40,opt,name=revocation,proto3" json:"revocation,omitempty"`
-	// With TTL_CHANGED.
-	TtlNs int64 `protobuf:"varint,41,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
 	// The owner's age, with WAIT_ENDED and REVOKING because of END_REASON_WOUNDED or
 	// END_REASON_DEADLOCK. The owner keeps it until its next grant.
 	Age uint64 `protobuf:"varint,52,opt,name=age,proto3" json:"age,omitempty"`
@@ -2156,13 +2112,6 @@ func (x *Event) GetPath() string {
 func (x *Event) GetSession() uint64 {
 	if x != nil {
 		return x.Session
-	}
-	return 0
-}
-
-func (x *Event) GetIncarnation() uint32 {
-	if x != nil {
-		return x.Incarnation
 	}
 	return 0
 }
@@ -2279,13 +2228,6 @@ func (x *Event) GetRevocation() uint64 {
 	return 0
 }
 
-func (x *Event) GetTtlNs() int64 {
-	if x != nil {
-		return x.TtlNs
-	}
-	return 0
-}
-
 func (x *Event) GetAge() uint64 {
 	if x != nil {
 		return x.Age
@@ -2391,7 +2333,7 @@ type Refusal struct {
 	Detail string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
 	// With REASON_HELD: one of the holders.
 	Holder *Grant `protobuf:"bytes,3,opt,name=holder,proto3" json:"holder,omitempty"`
-	// With REASON_RESOURCE_EXHAUSTED: the name of the limit. With REASON_TAKEOVER_WAIT: how long to wait.
+	// With REASON_RESOURCE_EXHAUSTED: the name of the limit.
 	Limit        string    `protobuf:"bytes,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	RetryAfterNs int64     `protobuf:"varint,5,opt,name=retry_after_ns,json=retryAfterNs,proto3" json:"retry_after_ns,omitempty"`
 	Position     *Position `protobuf:"bytes,6,opt,name=position,proto3" json:"position,omitempty"`
@@ -3322,10 +3264,9 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x05Value\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x14\n" +
-	"\x05grant\x18\x03 \x01(\x04R\x05grant\"\xa1\x05\n" +
+	"\x05grant\x18\x03 \x01(\x04R\x05grant\"\xeb\x04\n" +
 	"\vSessionInfo\x12\x18\n" +
-	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x123\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x123\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x1d.lockstep.v1.SessionStateKindR\x05state\x12\x1c\n" +
 	"\tprincipal\x18\x04 \x01(\tR\tprincipal\x12\x14\n" +
 	"\x05label\x18\x05 \x01(\tR\x05label\x12\x15\n" +
@@ -3339,8 +3280,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"silence_ns\x18\v \x01(\x03R\tsilenceNs\x12>\n" +
 	"\x0fgrants_position\x18\f \x01(\v2\x15.lockstep.v1.PositionR\x0egrantsPosition\x12\x14\n" +
 	"\x05ended\x18\r \x01(\bR\x05ended\x12\x1b\n" +
-	"\topened_ns\x18\x0e \x01(\x04R\bopenedNs\x12\x12\n" +
-	"\x04left\x18\x0f \x01(\bR\x04left\x12\x19\n" +
+	"\topened_ns\x18\x0e \x01(\x04R\bopenedNs\x12\x19\n" +
 	"\bheard_ns\x18\x10 \x01(\x03R\aheardNs\x12.\n" +
 	"\x13requests_per_second\x18\x11 \x01(\x01R\x11requestsPerSecond\x12\x18\n" +
 	"\aaddress\x18\x12 \x01(\tR\aaddress\x12\x14\n" +
@@ -3353,14 +3293,13 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12.\n" +
 	"\x06reason\x18\x04 \x01(\x0e2\x16.lockstep.v1.EndReasonR\x06reason\x121\n" +
 	"\bposition\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x10\n" +
-	"\x03age\x182 \x01(\x04R\x03age\"\xb3\x06\n" +
+	"\x03age\x182 \x01(\x04R\x03age\"\xfa\x05\n" +
 	"\x05Event\x121\n" +
 	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12*\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x16.lockstep.v1.EventKindR\x04kind\x12\x17\n" +
 	"\atime_ns\x18\x03 \x01(\x04R\x06timeNs\x12\x12\n" +
 	"\x04path\x18\x04 \x01(\tR\x04path\x12\x18\n" +
-	"\asession\x18\x05 \x01(\x04R\asession\x12 \n" +
-	"\vincarnation\x18\x06 \x01(\rR\vincarnation\x12\x14\n" +
+	"\asession\x18\x05 \x01(\x04R\asession\x12\x14\n" +
 	"\x05owner\x18\a \x01(\x04R\x05owner\x12%\n" +
 	"\x04mode\x18\b \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x14\n" +
 	"\x05token\x18\t \x01(\x04R\x05token\x12\x14\n" +
@@ -3379,8 +3318,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x05value\x18\x1e \x01(\v2\x12.lockstep.v1.ValueR\x05value\x12\x1e\n" +
 	"\n" +
 	"revocation\x18( \x01(\x04R\n" +
-	"revocation\x12\x15\n" +
-	"\x06ttl_ns\x18) \x01(\x03R\x05ttlNs\x12\x10\n" +
+	"revocation\x12\x10\n" +
 	"\x03age\x184 \x01(\x04R\x03age\x12.\n" +
 	"\arevoker\x18U \x01(\v2\x14.lockstep.v1.RevokerR\arevoker\x12\x19\n" +
 	"\bclock_ns\x18Z \x01(\x03R\aclockNs\x12\x14\n" +
@@ -3491,13 +3429,11 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x12END_REASON_WOUNDED\x10\n" +
 	"\x12\x18\n" +
 	"\x14END_REASON_FORBIDDEN\x10\f\x12\x18\n" +
-	"\x14END_REASON_ABANDONED\x10\r*\x94\x06\n" +
+	"\x14END_REASON_ABANDONED\x10\r*\xb8\x05\n" +
 	"\tEventKind\x12\x1a\n" +
 	"\x16EVENT_KIND_UNSPECIFIED\x10\x00\x12\x1f\n" +
 	"\x1bEVENT_KIND_LEADERSHIP_BEGAN\x10\x01\x12\x1d\n" +
-	"\x19EVENT_KIND_SESSION_OPENED\x10\x02\x12!\n" +
-	"\x1dEVENT_KIND_SESSION_TAKEN_OVER\x10\x03\x12\x1b\n" +
-	"\x17EVENT_KIND_SESSION_LEFT\x10\x04\x12\x1f\n" +
+	"\x19EVENT_KIND_SESSION_OPENED\x10\x02\x12\x1f\n" +
 	"\x1bEVENT_KIND_SESSION_JEOPARDY\x10\x05\x12\x1c\n" +
 	"\x18EVENT_KIND_SESSION_ALIVE\x10\x06\x12\x1e\n" +
 	"\x1aEVENT_KIND_SESSION_EXPIRED\x10\a\x12\x1c\n" +
@@ -3518,8 +3454,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x14EVENT_KIND_RULES_SET\x10\x19\x12\x16\n" +
 	"\x12EVENT_KIND_ACL_SET\x10\x1a\x12\x17\n" +
 	"\x13EVENT_KIND_REVOKING\x10\x15\x12\x1a\n" +
-	"\x16EVENT_KIND_LEFT_BEHIND\x10\x16\x12\x1a\n" +
-	"\x16EVENT_KIND_TTL_CHANGED\x10\x17\x12\x17\n" +
+	"\x16EVENT_KIND_LEFT_BEHIND\x10\x16\x12\x17\n" +
 	"\x13EVENT_KIND_EXTENDED\x10\x1b\x12\x19\n" +
 	"\x15EVENT_KIND_ROUTES_SET\x10\x1c*\x81\x01\n" +
 	"\x06Policy\x12\x16\n" +
@@ -3535,12 +3470,11 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x16DEADLOCK_SCHEME_DETECT\x10\x02\x12\x1c\n" +
 	"\x18DEADLOCK_SCHEME_WAIT_DIE\x10\x03\x12\x1e\n" +
 	"\x1aDEADLOCK_SCHEME_WOUND_WAIT\x10\x04\x12\x1b\n" +
-	"\x17DEADLOCK_SCHEME_ORDERED\x10\x05*\xc8\a\n" +
+	"\x17DEADLOCK_SCHEME_ORDERED\x10\x05*\xf7\x06\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16REASON_SESSION_UNKNOWN\x10\x01\x12\x1a\n" +
-	"\x16REASON_SESSION_EXPIRED\x10\x02\x12\x1d\n" +
-	"\x19REASON_SESSION_SUPERSEDED\x10\x03\x12\x14\n" +
+	"\x16REASON_SESSION_EXPIRED\x10\x02\x12\x14\n" +
 	"\x10REASON_NOT_YOURS\x10\x04\x12 \n" +
 	"\x1cREASON_SEQUENCE_ACKNOWLEDGED\x10\x05\x12\x1a\n" +
 	"\x16REASON_SEQUENCE_WINDOW\x10\x06\x12\x1a\n" +
@@ -3552,8 +3486,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x11REASON_CONVERSION\x10\v\x12\x1a\n" +
 	"\x16REASON_ALREADY_WAITING\x10\f\x12\x1d\n" +
 	"\x19REASON_RESOURCE_EXHAUSTED\x10\r\x12\x12\n" +
-	"\x0eREASON_INVALID\x10\x0e\x12\x18\n" +
-	"\x14REASON_TAKEOVER_WAIT\x10\x0f\x12\x15\n" +
+	"\x0eREASON_INVALID\x10\x0e\x12\x15\n" +
 	"\x11REASON_STALE_TERM\x10\x10\x12\x1b\n" +
 	"\x17REASON_UPGRADE_CONFLICT\x10\x11\x12\x13\n" +
 	"\x0fREASON_DEADLOCK\x10\x18\x12\x0f\n" +
@@ -3565,8 +3498,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x0eREASON_VERSION\x10\x12\x12\x18\n" +
 	"\x14REASON_NOT_EXCLUSIVE\x10\x13\x12\x12\n" +
 	"\x0eREASON_REVOKED\x10\x14\x12\x13\n" +
-	"\x0fREASON_NO_GRANT\x10\x15\x12\x16\n" +
-	"\x12REASON_TTL_CHANGED\x10\x16\x12\x14\n" +
+	"\x0fREASON_NO_GRANT\x10\x15\x12\x14\n" +
 	"\x10REASON_FORBIDDEN\x10\x1e\x12\x12\n" +
 	"\x0eREASON_LOCKOUT\x10\x1f\x12\x10\n" +
 	"\fREASON_QUOTA\x10 \x12\x18\n" +

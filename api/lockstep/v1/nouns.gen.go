@@ -84,7 +84,6 @@ func (x *RequestHeader) encode(e *encoder) {
 		return
 	}
 	e.number(8, uint64(x.Session))
-	e.number(16, uint64(x.Incarnation))
 	e.number(24, uint64(x.Sequence))
 	e.number(32, uint64(x.AcknowledgedThrough))
 	if x.SeenThrough != nil {
@@ -99,8 +98,6 @@ func (x *RequestHeader) decode(d *decoder) {
 		switch d.number() {
 		case 8:
 			x.Session = uint64(d.number())
-		case 16:
-			x.Incarnation = uint32(d.number())
 		case 24:
 			x.Sequence = uint64(d.number())
 		case 32:
@@ -716,10 +713,6 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "open_session"
 	case *ClientFrame_BindSession:
 		return "bind_session"
-	case *ClientFrame_TakeOverSession:
-		return "take_over_session"
-	case *ClientFrame_LeaveSession:
-		return "leave_session"
 	case *ClientFrame_EndSession:
 		return "end_session"
 	case *ClientFrame_Acquire:
@@ -760,8 +753,6 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "revoke"
 	case *ClientFrame_RevocationSeen:
 		return "revocation_seen"
-	case *ClientFrame_ShortenTtl:
-		return "shorten_ttl"
 	case *ClientFrame_SendHeartbeats:
 		return "send_heartbeats"
 	case *ClientFrame_ListMembers:

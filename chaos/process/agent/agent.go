@@ -112,7 +112,7 @@ func (a *agent) work(ctx context.Context) error {
 	incarnation := uint64(a.begin.Incarnation)
 	chance := func(n uint64) uint64 { return a.begin.Number<<16 + 2*incarnation + n }
 	err = workload.Run(ctx, workload.Config{
-		Plan: a.plan, Client: a.begin.Client, Incarnation: a.begin.Incarnation, Resume: a.begin.Resume,
+		Plan: a.plan, Client: a.begin.Client, Incarnation: a.begin.Incarnation,
 	}, workload.Deps{
 		Open: func(ctx context.Context, _ string) (*client.Client, error) {
 			cfg := workload.ClientConfig(a.plan.Settings, a.begin.Cluster, "chaos", slices.Sorted(maps.Values(a.begin.Nodes)))

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/client"
+	"lockstep/internal/traffic"
 	"lockstep/linearizability/history"
 )
 
@@ -97,27 +97,22 @@ func counterpart(t *testing.T, answer func(Request) *Answer) *shared {
 }
 
 func TestTheBoardIsElsewhere(t *testing.T) {
-	sessions := map[string]client.Credential{}
+	sessions := map[string]traffic.Credential{}
 	s := counterpart(t, func(say Request) *Answer {
-		switch {
-		case say.Publish != nil:
+		if say.Publish != nil {
 			sessions[say.Publish.Worker] = say.Publish.Credential
 			return &Answer{}
-		case say.Find != "":
-			c, found := sessions[say.Find]
-			return &Answer{Found: found, Credential: c}
-		default:
-			return &Answer{Workers: []string{say.Workers + "/w1"}}
 		}
+		c, found := sessions[say.Find]
+		return &Answer{Found: found, Credential: c}
 	})
-	c := client.Credential{Epoch: 1, Session: 2, Incarnation: 3, Secret: []byte("secret")}
+	c := traffic.Credential{Session: 2, Secret: []byte("secret")}
 	s.Publish("c1/w1", c)
 	found, is := s.Find("c1/w1")
 	assert.True(t, is)
 	assert.Equal(t, c, found)
 	_, is = s.Find("c1/w2")
 	assert.False(t, is)
-	assert.Equal(t, []string{"c7/w1"}, s.Workers("c7"))
 }
 
 // TestActsAreValidOnBothSides checks that a write counts as valid only if its grant was valid both

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lockstep/chaos/fault"
-	"lockstep/client"
+	"lockstep/internal/traffic"
 	"lockstep/linearizability/history"
 	"lockstep/transport"
 	"lockstep/transport/clocks/system"
@@ -27,10 +27,8 @@ type Begin struct {
 	Number uint64 `json:"number"`
 	// Began is when the run began, as read by system.Common.
 	Began time.Duration `json:"began"`
-	// Incarnation counts the processes of that name from 1. Resume tells the process to take over
-	// the sessions of the previous one. Healed means that the safety phase is over.
+	// Incarnation counts the processes of that name from 1. Healed means that the safety phase is over.
 	Incarnation int  `json:"incarnation"`
-	Resume      bool `json:"resume,omitzero"`
 	Healed      bool `json:"healed,omitzero"`
 	// Nodes are the addresses of all nodes, and Redis those of their Redis ports. From is the address to send from.
 	Nodes   map[string]string `json:"nodes"`
@@ -49,10 +47,8 @@ type Request struct {
 	ID uint64 `json:"id,omitzero"`
 	// Publish publishes a worker's session. It is answered.
 	Publish *Session `json:"publish,omitempty"`
-	// Find asks for a worker's session, Workers for the workers of a process that have published
-	// one.
-	Find    string `json:"find,omitzero"`
-	Workers string `json:"workers,omitzero"`
+	// Find asks for a worker's session.
+	Find string `json:"find,omitzero"`
 	// Act asks the guarded resource to accept a write. Still reports, without an answer, that the
 	// grant of the Act with this ID was still valid after the decision.
 	Act   *history.Act `json:"act,omitempty"`
@@ -63,8 +59,8 @@ type Request struct {
 
 // Session is a session that a worker has published.
 type Session struct {
-	Worker     string            `json:"worker"`
-	Credential client.Credential `json:"credential"`
+	Worker     string             `json:"worker"`
+	Credential traffic.Credential `json:"credential"`
 }
 
 // Message is a message to an agent.
@@ -80,10 +76,9 @@ type Message struct {
 
 // Answer answers the Request with its ID.
 type Answer struct {
-	ID         uint64            `json:"id"`
-	Found      bool              `json:"found,omitzero"`
-	Credential client.Credential `json:"credential,omitzero"`
-	Workers    []string          `json:"workers,omitempty"`
+	ID         uint64             `json:"id"`
+	Found      bool               `json:"found,omitzero"`
+	Credential traffic.Credential `json:"credential,omitzero"`
 }
 
 // Numbers of operations and calls must be unique across processes, so each incarnation has its own

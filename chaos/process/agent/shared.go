@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"lockstep/chaos/workload"
-	"lockstep/client"
+	"lockstep/internal/traffic"
 	"lockstep/linearizability/history"
 )
 
@@ -53,20 +53,14 @@ func (s *shared) answered(a Answer) {
 }
 
 // Publish implements workload.Board.
-func (s *shared) Publish(worker string, c client.Credential) {
+func (s *shared) Publish(worker string, c traffic.Credential) {
 	_, _ = s.ask(context.Background(), Request{Publish: &Session{worker, c}}) // the context never ends
 }
 
 // Find implements workload.Board.
-func (s *shared) Find(worker string) (client.Credential, bool) {
+func (s *shared) Find(worker string) (traffic.Credential, bool) {
 	a, err := s.ask(context.Background(), Request{Find: worker})
 	return a.Credential, err == nil && a.Found
-}
-
-// Workers implements workload.Board.
-func (s *shared) Workers(process string) []string {
-	a, _ := s.ask(context.Background(), Request{Workers: process}) // see above
-	return a.Workers
 }
 
 // Act is a workload.Act. It lets the resource decide, and reports whether the grant is

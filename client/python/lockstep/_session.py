@@ -21,7 +21,7 @@ _GRACE = 0.05  # of the TTL; clocks that are off by 1 % need 2 %
 _KEEPALIVE_MS = 500
 _MAX_HEARTBEAT_INTERVAL = 10.0
 _TICK = 0.25  # timers do not notice that the machine was suspended
-_GONE = ("session_unknown", "session_expired", "session_superseded", "not_yours")
+_GONE = ("session_unknown", "session_expired", "not_yours")
 _WAIT_ENDS = {
     "wait_timed_out": ("aborted", "others held the lock until the wait was over", "timed_out"),
     "deadlock": ("aborted", "waiting would end in a deadlock: release your locks, then try again; see `lockstep deadlocks`", "deadlock"),
@@ -213,7 +213,7 @@ class Session:
         if self.over:
             return
         self.link.log(logging.DEBUG, f"opened session {opened['session']} with a TTL of {self.ttl:g} s")
-        self._header, self.validity = f"Lockstep-Session: {opened['session']}.1.{secret.hex()}\r\n", sent
+        self._header, self.validity = f"Lockstep-Session: {opened['session']}.{secret.hex()}\r\n", sent
         self._changed.notify()
         self.link.loop.spawn(self._follow())
         await self._send_heartbeats(sent)
@@ -242,7 +242,7 @@ class Session:
             self._handle(error)
             return False
         result = answer["heartbeatReply"]["results"][0]
-        if result["state"] in ("STATE_GONE", "STATE_SUPERSEDED"):
+        if result["state"] == "STATE_GONE":
             self._expire()
         elif result["state"] == "STATE_NOT_BOUND" and self._stream:
             self._stream.close()  # the next stream binds the session, or learns why it cannot
@@ -250,15 +250,7 @@ class Session:
             return False
         self._heartbeat = _position(result, "grantsPosition"), sent
         self._advance(self._position)
-        if "offeredTtlNs" in result:
-            self.link.loop.spawn(self._shorten(result))
         return True
-
-    async def _shorten(self, offer: Json) -> None:
-        """A busy leader lengthens TTLs. This client never relies on that, so it can agree at once to go back."""
-        with suppress(Error):
-            body = {"ttlNs": offer["offeredTtlNs"], "graceNs": offer["offeredGraceNs"], "version": offer.get("ttlVersion", 0)}
-            await self.send("SessionService/ShortenTTL", body)
 
     def _handle(self, error: Error) -> None:
         if error.reason in _GONE:
@@ -335,7 +327,7 @@ class Session:
             held.revoke(_why(event))
         elif kind == "grant_ended" and held:
             held.end(_why(event), word(event, "reason"))
-        elif kind in ("session_expired", "session_ended", "session_gone", "session_taken_over"):
+        elif kind in ("session_expired", "session_ended", "session_gone"):
             self._expire()
 
     def _apply_state(self, state: Json) -> None:

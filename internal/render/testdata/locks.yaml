@@ -49,7 +49,6 @@ locks:
 total: 3
 sessions:
   - session: 7
-    incarnation: 1
     state: ALIVE
     principal: operator
     label: build@host:1234

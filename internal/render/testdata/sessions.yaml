@@ -1,6 +1,5 @@
 sessions:
   - session: 7
-    incarnation: 1
     state: ALIVE
     principal: operator
     label: build@host:1234
@@ -11,7 +10,6 @@ sessions:
     opened: "0.0"
     opened_ns: 0
   - session: 8
-    incarnation: 2
     state: JEOPARDY
     principal: operator
     ttl_ns: 3600000000000
@@ -22,7 +20,6 @@ sessions:
     opened: "0.0"
     opened_ns: 0
   - session: 9
-    incarnation: 1
     state: EXPIRED
     ended: true
     principal: operator

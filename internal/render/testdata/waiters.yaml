@@ -20,7 +20,6 @@ waiters:
     ahead: 1
 sessions:
   - session: 11
-    incarnation: 0
     state: STATE(0)
     principal: ""
     label: eva@desk[99] report

@@ -31,7 +31,6 @@ waiters:
         mode: mode(0)
 sessions:
   - session: 11
-    incarnation: 0
     state: STATE(0)
     principal: ""
     label: eva@desk[99] report

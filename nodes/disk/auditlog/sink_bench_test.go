@@ -104,7 +104,7 @@ func (w *busy) step() time.Duration {
 }
 
 func (w *busy) of(client int) engine.Request {
-	return engine.Request{Session: engine.SessionID(client + 1), Incarnation: 1, Sequence: w.sequence, AckedThrough: w.sequence - 1}
+	return engine.Request{Session: engine.SessionID(client + 1), Sequence: w.sequence, AckedThrough: w.sequence - 1}
 }
 
 var paths = func() (all [clients]string) {

@@ -36,7 +36,7 @@ func state() epoch.State {
 	e := engine.New(engine.DefaultConfig(1))
 	e.Apply(engine.Entry{Index: 3, Term: 2, Batch: engine.Batch{Commands: []engine.Command{
 		&engine.OpenSession{SecretHash: [32]byte{1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: "p"},
-		&engine.SetValue{Request: engine.Request{Session: 1, Incarnation: 1, Sequence: 1}, Path: "/v", Data: "precious"},
+		&engine.SetValue{Request: engine.Request{Session: 1, Sequence: 1}, Path: "/v", Data: "precious"},
 	}}})
 	return epoch.State{Engine: e, Index: 3, Term: 2, Saved: noon}
 }

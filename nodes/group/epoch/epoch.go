@@ -50,9 +50,9 @@ type Config struct {
 	// AboveToken is a token that was issued after the state was saved, or 0 if none is known. Tokens
 	// of the new epoch are higher even if the clocks were wrong.
 	AboveToken uint64
-	// Promised decides how long the locks of the state stay locked.
-	Promised engine.Promises
-	Rand     *rand.Rand
+	// KeepLeases is the minimum time for which restored leases keep their locks.
+	KeepLeases time.Duration
+	Rand       *rand.Rand
 }
 
 // Begun describes an epoch that has begun.
@@ -89,7 +89,7 @@ func Begin(stores raftwire.Stores, s State, cfg Config) (Begun, error) {
 		return Begun{}, err
 	}
 	from := s.Engine.Epoch()
-	first, err := s.Engine.Renew(number, cfg.Promised)
+	first, err := s.Engine.Renew(number, cfg.KeepLeases)
 	if err != nil {
 		return Begun{}, err
 	}

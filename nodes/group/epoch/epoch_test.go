@@ -36,7 +36,7 @@ func restored(t require.TestingT, v *engine.View) *engine.Engine {
 func used(t require.TestingT, epoch uint64, tokens uint64, saved time.Time) State {
 	e := engine.New(engine.DefaultConfig(1))
 	if epoch > 1 {
-		view, err := e.Renew(epoch, engine.Promises{})
+		view, err := e.Renew(epoch, 0 /* keepLeases */)
 		require.NoError(t, err)
 		e = restored(t, view)
 	}
@@ -45,7 +45,7 @@ func used(t require.TestingT, epoch uint64, tokens uint64, saved time.Time) Stat
 	}}})
 	for i := range tokens {
 		e.Apply(engine.Entry{Index: e.Index() + 1, Term: 1, Batch: engine.Batch{Commands: []engine.Command{&engine.Acquire{
-			Request: engine.Request{Session: 1, Incarnation: 1, Sequence: i + 1, AckedThrough: i},
+			Request: engine.Request{Session: 1, Sequence: i + 1, AckedThrough: i},
 			Owner:   engine.OwnerID(i + 1), Path: "/a", Mode: engine.Shared,
 		}}}})
 	}
@@ -147,10 +147,10 @@ func TestDiskWithDataIsLeftAlone(t *testing.T) {
 }
 
 func TestOperatorLearnsHowLongOldHoldersStay(t *testing.T) {
-	text := Kept{Sessions: time.Minute, Leases: time.Hour}.Explain(engine.Promises{})
+	text := Kept{Sessions: time.Minute, Leases: time.Hour}.Explain(0 /* keepLeases */)
 	assert.Regexp(t, "Old sessions .* 1m0s after", text)
 	assert.Regexp(t, "Old leases .* 1h0m0s after", text)
-	assert.NotContains(t, Kept{}.Explain(engine.Promises{}), "keep their locks")
+	assert.NotContains(t, Kept{}.Explain(0 /* keepLeases */), "keep their locks")
 }
 
 func TestEntryThatCannotBeAppliedIsAnError(t *testing.T) {

@@ -34,7 +34,7 @@ func keptIn(v *engine.View) (kept Kept) {
 }
 
 // Explain tells an operator which old holders are protected, and which are not. It returns whole lines.
-func (k Kept) Explain(promised engine.Promises) (text string) {
+func (k Kept) Explain(keepLeases time.Duration) (text string) {
 	if k.Sessions > 0 {
 		text += fmt.Sprintf("Old sessions keep their locks until at most %v after the cluster begins to serve.\n", k.Sessions)
 	}
@@ -45,6 +45,6 @@ func (k Kept) Explain(promised engine.Promises) (text string) {
 	return text + fmt.Sprintf(`The saved data cannot know of locks that were granted or upgraded later, or of a lease that was later
 extended by more than ever before and by more than %v (--keep-leases). Their holders may still act. Unless
 your resources check fencing tokens, stop those programs before you start the node, or wait from the failure
-for the longest TTL of any lease, and for %d times the longest TTL of any session.
-`, promised.Hold, promised.Lengthening)
+for the longest TTL of any lease or session.
+`, keepLeases)
 }

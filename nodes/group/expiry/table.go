@@ -110,29 +110,6 @@ func (t *Table) Opened(id engine.SessionID, ttl time.Duration, now Instant) {
 	t.add(&lease{id: id, ttl: ttl, deadline: now + ttl, counted: now})
 }
 
-// TakenOver gives a session that was taken over at now its full TTL. Earlier proposals about the
-// session remain in force, because they may follow the take-over in the log.
-func (t *Table) TakenOver(id engine.SessionID, ttl time.Duration, now Instant) {
-	row := t.rows[id]
-	if row == nil {
-		t.Opened(id, ttl, now)
-		return
-	}
-	row.ttl = ttl
-	row.heard(now)
-}
-
-// Retime changes a session's TTL to the one in the log, counted from the last acknowledged
-// heartbeat. The client learns a longer TTL only after this call, and already uses a shorter one
-// before it.
-func (t *Table) Retime(id engine.SessionID, ttl time.Duration) {
-	if row := t.rows[id]; row != nil {
-		row.deadline += ttl - row.ttl
-		row.ttl = ttl
-		t.reschedule(row)
-	}
-}
-
 // Gone removes a session that has expired or ended.
 func (t *Table) Gone(id engine.SessionID) {
 	if row := t.rows[id]; row != nil {

@@ -72,17 +72,6 @@ func TestAliveDoesNotCoverSilenceProposedAfterIt(t *testing.T) {
 	assert.Equal(t, expiry.Fine, table.Alive(1, table.Silences(1), ttl/2))
 }
 
-func TestTakeOverDoesNotUndoWhatWasDecidedBefore(t *testing.T) {
-	table := expiry.New(0, nil)
-	table.Opened(1, ttl, 0)
-	require.Len(t, table.Advance(ttl/4), 1)
-	table.TakenOver(1, ttl, ttl/4)
-	assert.Equal(t, expiry.NeedsAlive, table.Arrived(1), "Silent may stand behind the take-over in the log")
-	require.Len(t, expiries(table.Advance(ttl/4+ttl)), 1)
-	table.TakenOver(1, ttl, ttl/4+ttl)
-	assert.Equal(t, expiry.Expiring, table.Arrived(1), "ExpireSession may stand behind the take-over in the log")
-}
-
 func TestNewLeadershipCountsRecordedSilence(t *testing.T) {
 	table := expiry.New(time.Hour, []expiry.Seed{{Session: 1, TTL: ttl, Silence: 9 * time.Second}})
 	assert.Equal(t, expiry.NeedsAlive, table.Arrived(1))
@@ -198,35 +187,4 @@ func BenchmarkHeartbeats100k(b *testing.B) {
 			table.Advance(now)
 		}
 	}
-}
-
-func TestAnotherTTLCountsFromTheLastHeartbeat(t *testing.T) {
-	table := expiry.New(0, nil)
-	table.Opened(1, ttl, 0)
-	require.Equal(t, expiry.Fine, table.Acknowledge(1, time.Second))
-	table.Retime(1, 3*ttl)
-	table.Retime(2, ttl) // an unknown session
-	for now := time.Second; now < 3*ttl+time.Second; now += time.Second {
-		for _, d := range table.Advance(now) {
-			require.False(t, d.Expire, "at %v", now)
-		}
-		_, _ = table.Plan()
-	}
-	table.Retime(1, ttl)
-	decisions := table.Advance(3*ttl + time.Second)
-	require.Len(t, decisions, 1)
-	assert.True(t, decisions[0].Expire, "a client that goes by the shorter one was last heard long ago")
-}
-
-func TestHeartbeatsRenewByTheLongerTTL(t *testing.T) {
-	table := expiry.New(0, nil)
-	table.Opened(1, ttl, 0)
-	table.Retime(1, 3*ttl)
-	require.Equal(t, expiry.Fine, table.Acknowledge(1, time.Second))
-	var expired time.Duration
-	for next, ok := table.Plan(); ok; next, ok = table.Plan() {
-		table.Advance(next)
-		expired = next
-	}
-	assert.Equal(t, 3*ttl+time.Second, expired)
 }

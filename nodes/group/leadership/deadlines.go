@@ -76,7 +76,6 @@ func (t *Leadership) actOnDeadlines() {
 	defer t.mu.Unlock()
 	now := t.instant()
 	late := t.expiries.Late(now)
-	t.load.Took(late, now)
 	decisions := t.expiries.Advance(now)
 	t.observeExpiries(decisions, late)
 	if now >= t.pause {

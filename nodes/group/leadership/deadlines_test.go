@@ -28,7 +28,7 @@ func TestEarlierDeadlineWakesTheWatcher(t *testing.T) {
 		s.become(2, true)
 		id := s.open(1)
 		require.IsType(t, &engine.Granted{}, s.decide(&engine.Acquire{
-			Request: engine.Request{Session: id, Incarnation: 1, Sequence: 1},
+			Request: engine.Request{Session: id, Sequence: 1},
 			Owner:   1, Path: "/a", Mode: engine.Exclusive, Hold: 100 * time.Millisecond,
 		}))
 		s.pass(101 * time.Millisecond)

@@ -13,11 +13,10 @@ import (
 // An event that moves a session's deadline must reach the expiry table, or the session may expire early.
 func TestEveryEventIsFollowedOrMovesNoDeadline(t *testing.T) {
 	followed := []engine.EventKind{
-		engine.EventSessionOpened, engine.EventSessionTakenOver, engine.EventTTLChanged,
-		engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionGone,
+		engine.EventSessionOpened, engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionGone,
 	}
 	others := []engine.EventKind{
-		0, engine.EventLeadershipBegan, engine.EventSessionAlive, engine.EventSessionJeopardy, engine.EventSessionLeft,
+		0, engine.EventLeadershipBegan, engine.EventSessionAlive, engine.EventSessionJeopardy,
 		engine.EventQueued, engine.EventWaitEnded, engine.EventGranted, engine.EventReentered, engine.EventLeftOnce,
 		engine.EventConverted, engine.EventExtended, engine.EventRevoking, engine.EventGrantEnded, engine.EventLeftBehind,
 		engine.EventClosed, engine.EventReopened, engine.EventValueSet, engine.EventValueCleared, engine.EventRulesSet, engine.EventACLSet,

@@ -128,7 +128,7 @@ func playOn(t *testing.T, with clocks.Clocks, f func(t *testing.T, s *fakeRaft))
 		s.replica, err = replica.New(engine.DefaultConfig(1), logger, func(reason string) { panic(reason) })
 		require.NoError(t, err)
 		s.tracker = leadership.New("n1",
-			leadership.Config{Propose: propose.DefaultConfig(), Confirm: quorum.DefaultConfig(), Lengthening: 4}, leadership.Deps{
+			leadership.Config{Propose: propose.DefaultConfig(), Confirm: quorum.DefaultConfig()}, leadership.Deps{
 				Voters: s, Clocks: with, Logger: logger, Changed: func() {}, Operator: func(string) bool { return false },
 			})
 		s.replica.Subscribe(s.tracker)

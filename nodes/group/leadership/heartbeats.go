@@ -69,12 +69,8 @@ func (t *Leadership) acknowledge(id engine.SessionID, receipt expiry.Instant, do
 
 // tookSince records how long a heartbeat that arrived at receipt has waited. The caller holds mu.
 func (t *Leadership) tookSince(receipt expiry.Instant) {
-	now := t.instant()
-	if took := now - receipt; took > 2*t.tracker.cfg.Confirm.Linger { // an idle leader lingers, too
-		t.load.Took(took, now)
-	}
 	if o := t.tracker.deps.Observer; o != nil {
-		o.Heartbeat(now - receipt)
+		o.Heartbeat(t.instant() - receipt)
 	}
 }
 

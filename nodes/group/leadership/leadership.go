@@ -41,9 +41,6 @@ type Leadership struct {
 	// so that the log has the decisions in the table's order.
 	mu       sync.Mutex
 	expiries *expiry.Table
-	load     *expiry.Load
-	// lengthening holds the sessions with a pending Lengthen.
-	lengthening map[engine.SessionID]bool
 	// reviving counts the pending Alives of each session.
 	reviving map[engine.SessionID]int
 	// refused holds expiries that Raft refused. They and refused ticks are proposed again, but not
@@ -131,14 +128,6 @@ func (t *Leadership) follow(e *engine.Engine, events []engine.Event) {
 		case engine.EventSessionOpened:
 			if s, ok := e.Session(ev.Session); ok {
 				t.expiries.Opened(s.ID, s.TTL, now)
-			}
-		case engine.EventSessionTakenOver:
-			if s, ok := e.Session(ev.Session); ok {
-				t.expiries.TakenOver(s.ID, s.TTL, now)
-			}
-		case engine.EventTTLChanged:
-			if s, ok := e.Session(ev.Session); ok {
-				t.expiries.Retime(s.ID, s.TTL)
 			}
 		case engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionGone:
 			t.expiries.Gone(ev.Session)

@@ -260,7 +260,7 @@ func TestTicksComeWhenSomethingIsDue(t *testing.T) {
 		id := s.open(1)
 		w := make(waiter, 1)
 		require.NoError(t, s.tracker.Current().Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Acquire{
-			Request: engine.Request{Session: id, Incarnation: 1, Sequence: 1},
+			Request: engine.Request{Session: id, Sequence: 1},
 			Owner:   1, Path: "/a", Mode: engine.Exclusive, Hold: 1500 * time.Millisecond,
 		}, w))
 		require.IsType(t, &engine.Granted{}, (<-w).result)

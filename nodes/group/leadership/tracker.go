@@ -36,9 +36,6 @@ type Raft interface {
 type Config struct {
 	Propose propose.Config
 	Confirm quorum.Config
-	// Lengthening is the factor by which a leader under load may lengthen the TTLs that clients
-	// asked for. 1 leaves them unchanged.
-	Lengthening int
 	// FirstToken is the first token of a new cluster. 0 takes it from the time of day, as a restore does.
 	FirstToken engine.Token
 	// Federation is "" unless the cluster, whose name is Cluster, must serve no path without a confirmed table of routes.
@@ -92,9 +89,6 @@ var _ replica.Sink = (*Tracker)(nil)
 func New(node string, cfg Config, deps Deps) *Tracker {
 	return &Tracker{node: node, cfg: cfg, deps: deps, clocks: deps.Clocks}
 }
-
-// Lengthening returns Config.Lengthening.
-func (o *Tracker) Lengthening() int { return o.cfg.Lengthening }
 
 // Current returns the current leadership, or nil if this node does not serve as leader.
 func (o *Tracker) Current() *Leadership {
@@ -207,7 +201,7 @@ func (o *Tracker) begin(e *engine.Engine, raft Raft, term uint64) {
 	t := &Leadership{
 		tracker: o, raft: raft, term: term, began: e.Time(), origin: o.clocks.Mono.Now(),
 		logger: o.deps.Logger, wake: make(chan struct{}, 1),
-		lengthening: map[engine.SessionID]bool{}, reviving: map[engine.SessionID]int{},
+		reviving: map[engine.SessionID]int{},
 	}
 	var seeds []expiry.Seed
 	for s := range e.Sessions(0) {
@@ -219,7 +213,7 @@ func (o *Tracker) begin(e *engine.Engine, raft Raft, term uint64) {
 		}
 	}
 	t.lasts, t.end = context.WithCancel(context.Background())
-	t.expiries, t.load = expiry.New(0, seeds), expiry.NewLoad(o.cfg.Lengthening)
+	t.expiries = expiry.New(0, seeds)
 	t.rounds = quorum.New(o.cfg.Confirm, o.node, term, o.deps.Voters, o.clocks.Mono)
 	t.proposer = propose.New(o.cfg.Propose, raft, t, term, o.clocks.Mono)
 	o.current.Store(t)

@@ -407,7 +407,7 @@ func (p *Proposer) propose(batch []pending, buffer *[]engine.Command) *entry {
 func origins(batch []pending) (note []byte) {
 	for i, w := range batch {
 		switch w.command.(type) {
-		case *engine.OpenSession, *engine.TakeOver, *engine.AcquireLease, *engine.ReleaseLease, *engine.ChangeKeys,
+		case *engine.OpenSession, *engine.AcquireLease, *engine.ReleaseLease, *engine.ChangeKeys,
 			*engine.Revoke, *engine.SetRules, *engine.SetACL:
 			note = replica.AppendOrigin(note, i+1, w.Origin)
 		}

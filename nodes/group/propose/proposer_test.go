@@ -300,7 +300,7 @@ func BenchmarkProposer(b *testing.B) {
 					l.commit(e, term)
 				}
 			}()
-			command := &engine.Release{Request: engine.Request{Session: 1, Incarnation: 1, Sequence: 1}, Owner: 1, Path: "/orders/eu/42", Token: 1}
+			command := &engine.Release{Request: engine.Request{Session: 1, Sequence: 1}, Owner: 1, Path: "/orders/eu/42", Token: 1}
 			var group sync.WaitGroup
 			b.ReportAllocs()
 			for i := 0; i < b.N; i += together {

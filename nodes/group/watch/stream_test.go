@@ -78,7 +78,7 @@ func TestEventsAfterALostRightStayHidden(t *testing.T) {
 	s := newState(hub)
 	s.apply(&engine.OpenSession{SecretHash: [32]byte{1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: "p"})
 	set := func(sequence uint64, path string) {
-		s.apply(&engine.SetValue{Request: engine.Request{Session: 1, Incarnation: 1, Sequence: sequence}, Path: path, Data: "x"})
+		s.apply(&engine.SetValue{Request: engine.Request{Session: 1, Sequence: sequence}, Path: path, Data: "x"})
 	}
 	before := &rights.List{Rules: []rights.Rule{{Principal: "w", Path: "/", Verbs: rights.Read}}}
 	after := &rights.List{Rules: []rights.Rule{{Principal: "o", Path: "/", Verbs: rights.Admin}}}
@@ -147,7 +147,7 @@ func TestListingAndEventsMeetWithoutGap(t *testing.T) {
 	id := out.Results[0].(*engine.Opened).Session
 	acquire := func(seq uint64, path string) {
 		out := s.apply(&engine.Acquire{
-			Request: engine.Request{Session: id, Incarnation: 1, Sequence: seq}, Owner: 1, Path: path, Mode: engine.Exclusive,
+			Request: engine.Request{Session: id, Sequence: seq}, Owner: 1, Path: path, Mode: engine.Exclusive,
 		})
 		require.IsType(t, &engine.Granted{}, out.Results[0])
 	}
@@ -196,7 +196,7 @@ func TestListingOfALockWithManyHolders(t *testing.T) {
 			sequence++
 			batch = append(batch, &engine.Acquire{
 				Request: engine.Request{
-					Session: s.last(), Incarnation: 1, Sequence: sequence, AckedThrough: (sequence - 1) / engine.ReplyWindow * engine.ReplyWindow,
+					Session: s.last(), Sequence: sequence, AckedThrough: (sequence - 1) / engine.ReplyWindow * engine.ReplyWindow,
 				},
 				Owner: engine.OwnerID(held), Path: path, Mode: engine.Shared,
 			})

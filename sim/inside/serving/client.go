@@ -92,7 +92,7 @@ func (s *clientStream) request(f *lockstepv1.ClientFrame) {
 	}
 	// A thief sends requests for sessions that it has not bound.
 	h := headerOf(f)
-	if t := s.tenants[incarnationOf(h)]; t != nil && s.bindings[t.session] != nil {
+	if t := s.tenants[h.GetSession()]; t != nil && s.bindings[t.session] != nil {
 		a.tenant = t
 		a.sequence = h.GetSequence()
 		a.binding = s.bindings[t.session]
@@ -150,7 +150,7 @@ func (s *clientStream) answered(a *attempt, f *lockstepv1.NodeFrame) {
 		a.tenant.decided(a.sequence, f)
 	}
 	for i, h := range a.frame.GetSendHeartbeats().GetHeartbeats() {
-		t, results := s.tenants[incarnation{h.GetSession(), h.GetIncarnation()}], f.GetHeartbeatReply().GetResults()
+		t, results := s.tenants[h.GetSession()], f.GetHeartbeatReply().GetResults()
 		if t != nil && i < len(results) && results[i].GetState() == lockstepv1.HeartbeatResult_STATE_ALIVE {
 			t.renew(a.sent, results[i], position(results[i].GetGrantsPosition()))
 		}
@@ -171,9 +171,9 @@ func isFinal(f *lockstepv1.NodeFrame) bool {
 	return f.GetProblem() == nil || code == lockstepv1.Code_CODE_INVALID || code == lockstepv1.Code_CODE_NOT_PERMITTED
 }
 
-func (s *clientStream) bind(session incarnation, a *attempt, f *lockstepv1.NodeFrame) {
+func (s *clientStream) bind(session uint64, a *attempt, f *lockstepv1.NodeFrame) {
 	if s.tenants[session] == nil && f.GetSessionBound() == nil {
-		s.tenants[session] = newTenant(s.client, session, f.GetSessionTakenOver().GetLastSequence())
+		s.tenants[session] = newTenant(s.client, session)
 	}
 	t := s.tenants[session]
 	if t == nil || t.client != s.client {

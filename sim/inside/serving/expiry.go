@@ -44,8 +44,6 @@ func (l *leadership) checkDecisions(a *replica.Applied) {
 		id := uint64(ev.Session)
 		if ev.Kind == engine.EventSessionOpened {
 			l.promises[id] = &promise{l.committed, l.log.session(id).at(l.applied).ttl}
-		} else if p := l.promises[id]; p != nil && ev.Kind == engine.EventTTLChanged {
-			p.ttl = min(p.ttl, ev.TTL)
 		}
 	}
 	for i, command := range a.Entry.Commands {
@@ -69,7 +67,7 @@ func (l *leadership) checkDecisions(a *replica.Applied) {
 func (l *leadership) checkUndecided(e *engine.Engine, gap time.Duration) {
 	const maxGap, margin = 250 * time.Millisecond, 2 * time.Second
 	for _, id := range slices.Sorted(maps.Keys(l.undecided)) {
-		s, found := e.Session(engine.SessionID(id)) // the log does not show that a restore has lengthened the TTL and cleared the silence
+		s, found := e.Session(engine.SessionID(id)) // the log does not show that a restore has cleared the silence
 		if !found || s.State == engine.SessionExpired || s.Silence == 0 || len(l.impaired[l.name]) > 0 {
 			delete(l.undecided, id)
 			continue
@@ -84,8 +82,7 @@ func (l *leadership) checkSilence(id uint64) {
 	s, passed := l.log.session(id).at(l.applied), l.committed-valueOf(l.promises, id).heard
 	l.require(silenceIsTrue, s.silence <= passed, "%s records %v of silence for session %d, of which %v have passed",
 		l.name, s.silence, id, passed)
-	// A take-over or a change of the TTL may come between the decision and its entry.
-	if s.alive && s.incarnation == 1 && s.ttlVersion == 0 {
+	if s.alive {
 		l.require(silenceIsTrue, s.silence < s.ttl, "%s keeps session %d, which has been silent for its TTL of %v", l.name, id, s.ttl)
 	}
 }
@@ -100,14 +97,11 @@ func (n *node) checkHeartbeat(a arrival, h *lockstepv1.Heartbeat, r *lockstepv1.
 	switch r.GetState() { //nolint:exhaustive // the other results promise nothing
 	case lockstepv1.HeartbeatResult_STATE_ALIVE:
 		once(func(s sessionState) bool { return s.silence == 0 }, "has had recorded silence")
-		once(func(s sessionState) bool { return s.alive && s.incarnation == h.GetIncarnation() && describes(r, s) },
-			"has never been alive with this incarnation, TTL and position of its grants")
+		once(func(s sessionState) bool { return s.alive && describes(r, s) },
+			"has never been alive with this TTL and position of its grants")
 		n.acknowledged(a, h.GetSession(), time.Duration(r.GetTtlNs()))
 	case lockstepv1.HeartbeatResult_STATE_GONE:
 		once(func(s sessionState) bool { return !s.alive }, "has been alive")
-	case lockstepv1.HeartbeatResult_STATE_SUPERSEDED:
-		once(func(s sessionState) bool { return s.incarnation > h.GetIncarnation() }, "nobody has taken over")
-		return
 	default:
 		return
 	}
@@ -116,15 +110,12 @@ func (n *node) checkHeartbeat(a arrival, h *lockstepv1.Heartbeat, r *lockstepv1.
 }
 
 func describes(r *lockstepv1.HeartbeatResult, s sessionState) bool {
-	return r.GetTtlNs() == int64(s.ttl) && r.GetGraceNs() == int64(s.grace) && r.GetTtlVersion() == s.ttlVersion &&
+	return r.GetTtlNs() == int64(s.ttl) && r.GetGraceNs() == int64(s.grace) &&
 		position(r.GetGrantsPosition()) == s.grantsChanged
 }
 
-// acknowledged renews the promise for a session. The client may have asked for a shorter TTL since.
+// acknowledged renews the promise for a session.
 func (n *node) acknowledged(a arrival, session uint64, ttl time.Duration) {
-	for _, s := range n.log.session(session).since(a.applied) {
-		ttl = min(ttl, s.ttl)
-	}
 	if l := n.leadership(a.term); l != nil && valueOf(l.promises, session).heard < a.at {
 		l.promises[session] = &promise{a.at, ttl}
 	}

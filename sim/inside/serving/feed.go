@@ -15,8 +15,8 @@ var (
 
 // feed is the sequence of a session on one stream.
 type feed struct {
-	incarnation
-	log *sessionLog
+	session uint64
+	log     *sessionLog
 	// next is the number of the first item that the node has not sent. index is that of the last one that it has.
 	next  int
 	index uint64
@@ -24,19 +24,17 @@ type feed struct {
 
 // due returns the next item, or nil if the log has none yet.
 func (f *feed) due() *item {
-	for ; f.next < len(f.log.items); f.next++ {
-		if it := &f.log.items[f.next]; it.request == nil || it.request.Incarnation == f.number {
-			return it
-		}
+	if f.next < len(f.log.items) {
+		return &f.log.items[f.next]
 	}
 	return nil
 }
 
-// beginFeed expects the items after an index, unless the session is gone or taken over by then.
-func (s *requestStream) beginFeed(of incarnation, index uint64) {
-	if log := s.log.session(of.session); log.at(index).incarnation == of.number {
-		s.endFeed(of.session)
-		s.feeds = append(s.feeds, &feed{incarnation: of, log: log, next: log.itemsThrough(index), index: index})
+// beginFeed expects the items after an index, unless the session is gone by then.
+func (s *requestStream) beginFeed(session, index uint64) {
+	if log := s.log.session(session); log.at(index).exists {
+		s.endFeed(session)
+		s.feeds = append(s.feeds, &feed{session: session, log: log, next: log.itemsThrough(index), index: index})
 	}
 }
 
@@ -111,7 +109,7 @@ func (s *requestStream) checkState(state *lockstepv1.SessionState) {
 	}
 	var acknowledged uint64
 	for _, it := range slices.Backward(f.log.items[:f.log.itemsThrough(index)]) {
-		if it.request == nil || it.request.Incarnation != f.number {
+		if it.request == nil {
 			continue
 		}
 		acknowledged = max(acknowledged, it.request.AckedThrough)

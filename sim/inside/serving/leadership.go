@@ -83,7 +83,7 @@ func (l *leadership) storing(e *raft.Log) {
 	}
 	for _, c := range entry.Commands {
 		if r := engine.RequestOf(c); r != nil {
-			l.spend(requestKey{incarnation{uint64(r.Session), r.Incarnation}, r.Sequence}, "proposes")
+			l.spend(requestKey{uint64(r.Session), r.Sequence}, "proposes")
 		}
 	}
 }

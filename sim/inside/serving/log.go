@@ -47,13 +47,11 @@ type sessionLog struct {
 	items []item
 }
 
-// sessionState is the state of a session from an index on. The incarnation is 0 if the session does not exist.
+// sessionState is the state of a session from an index on.
 type sessionState struct {
 	index               uint64
-	incarnation         uint32
-	alive               bool
+	exists, alive       bool
 	ttl, grace, silence time.Duration
-	ttlVersion          uint64
 	grants, waiters     uint32
 	grantsChanged       engine.Position
 }
@@ -135,8 +133,8 @@ func (l *log) addState(e *engine.Engine, id engine.SessionID) {
 	}
 	info, found := e.Session(id)
 	s.states = append(s.states, sessionState{
-		index: l.index, incarnation: info.Incarnation, alive: found && info.State != engine.SessionExpired,
-		ttl: info.TTL, grace: info.Grace, silence: info.Silence, ttlVersion: info.TTLVersion,
+		index: l.index, exists: found, alive: found && info.State != engine.SessionExpired,
+		ttl: info.TTL, grace: info.Grace, silence: info.Silence,
 		grants: info.Grants, waiters: info.Waiters, grantsChanged: info.GrantsChanged,
 	})
 }
@@ -153,7 +151,7 @@ func (l *log) addEvent(e *engine.Engine, ev *engine.Event, inAnswer bool) {
 	l.followGrant(ev)
 	if !inAnswer && isNews(ev) {
 		s := l.session(uint64(ev.Session))
-		s.items = append(s.items, item{at: ev.Position, last: ev.Kind == engine.EventSessionGone || ev.Kind == engine.EventSessionTakenOver})
+		s.items = append(s.items, item{at: ev.Position, last: ev.Kind == engine.EventSessionGone})
 	}
 }
 
@@ -183,8 +181,8 @@ func isNews(ev *engine.Event) bool {
 		return ev.Reason != engine.EndCancelled && !ev.Further
 	case engine.EventGrantEnded:
 		return ev.Reason != engine.EndReleased
-	case engine.EventRevoking, engine.EventLeftBehind, engine.EventSessionJeopardy, engine.EventSessionAlive, engine.EventSessionLeft,
-		engine.EventSessionTakenOver, engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionGone:
+	case engine.EventRevoking, engine.EventLeftBehind, engine.EventSessionJeopardy, engine.EventSessionAlive,
+		engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionGone:
 		return true
 	}
 	return false

@@ -35,7 +35,7 @@ type Monitor struct {
 	// elected holds the terms of this epoch that have a leader.
 	elected map[uint64]bool
 	// tenants holds the sessions of the native protocol.
-	tenants map[incarnation]*tenant
+	tenants map[uint64]*tenant
 	// impaired names the faults that affect each machine itself.
 	impaired map[string][]string
 }
@@ -44,7 +44,7 @@ type Monitor struct {
 func New(require Require) *Monitor {
 	return &Monitor{
 		require: require, log: newLog(), nodes: map[string]*node{}, clients: map[string]*client{},
-		elected: map[uint64]bool{}, tenants: map[incarnation]*tenant{}, impaired: map[string][]string{},
+		elected: map[uint64]bool{}, tenants: map[uint64]*tenant{}, impaired: map[string][]string{},
 	}
 }
 
@@ -67,7 +67,7 @@ func (m *Monitor) Recorded(event history.Event) {
 			m.impaired[e.Name] = append(m.impaired[e.Name], e.What)
 		}
 	case history.Valid:
-		if t := m.tenants[incarnation{e.Session, e.Incarnation}]; t != nil && e.Held && t.name == e.Client {
+		if t := m.tenants[e.Session]; t != nil && e.Held && t.name == e.Client {
 			t.reliesOn(e)
 		}
 	case history.Call:

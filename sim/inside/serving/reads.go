@@ -85,8 +85,7 @@ func (n *node) checkRead(q *request, f *lockstepv1.NodeFrame) {
 			n.require(readsWaitForRecovery, n.toldOfCommit || len(n.leaderships) > 0,
 				"%s answers a read at index %d, but has learned of no commit since its start", n.name, positionOf(f).Index)
 		}
-	case *lockstepv1.Validated, *lockstepv1.SessionState, *lockstepv1.Keys, *lockstepv1.Leased, *lockstepv1.SessionOpened,
-		*lockstepv1.SessionTakenOver:
+	case *lockstepv1.Validated, *lockstepv1.SessionState, *lockstepv1.Keys, *lockstepv1.Leased, *lockstepv1.SessionOpened:
 		n.checkLinearizable(q.arrival, body, positionOf(f).Index)
 		n.checkRemainingTime(q.arrival, f)
 	case *lockstepv1.Refusal:

@@ -21,8 +21,7 @@ var (
 const patience = 7
 
 type requestKey struct {
-	incarnation
-	sequence uint64
+	session, sequence uint64
 }
 
 // request is a request that a node has read.
@@ -54,7 +53,7 @@ func (n *node) servingRequests() *decoder {
 func (s *requestStream) request(f *lockstepv1.ClientFrame) {
 	q := &request{arrival: s.arrival(), frame: f}
 	if h := headerOf(f); h != nil {
-		q.key = requestKey{incarnationOf(h), h.GetSequence()}
+		q.key = requestKey{h.GetSession(), h.GetSequence()}
 		s.unspent[q.key]++
 	}
 	s.pending = append(s.pending, q)
@@ -121,7 +120,7 @@ func (s *requestStream) checkForgotten() {
 
 // spend uses up a copy of a request. No tap sees the copies that a node gets from its own gateways, so their sessions do not count.
 func (n *node) spend(key requestKey, how string) {
-	if n.tenants[key.incarnation] == nil {
+	if n.tenants[key.session] == nil {
 		return
 	}
 	n.unspent[key]--

@@ -119,24 +119,11 @@ func denies(f *lockstepv1.NodeFrame) bool {
 	return f.GetProblem() != nil && f.GetProblem().GetCode() != lockstepv1.Code_CODE_UNKNOWN_OUTCOME
 }
 
-// incarnation is a session in one process.
-type incarnation struct {
-	session uint64
-	number  uint32
-}
-
-func incarnationOf(h *lockstepv1.RequestHeader) incarnation {
-	return incarnation{h.GetSession(), h.GetIncarnation()}
-}
-
 // boundBy returns the session whose events begin with an answer. It returns false for other answers.
-func boundBy(q *lockstepv1.ClientFrame, f *lockstepv1.NodeFrame) (incarnation, bool) {
+func boundBy(q *lockstepv1.ClientFrame, f *lockstepv1.NodeFrame) (uint64, bool) {
 	if opened := f.GetSessionOpened(); opened != nil {
-		return incarnation{opened.GetSession(), opened.GetIncarnation()}, true
-	}
-	if taken := f.GetSessionTakenOver(); taken != nil {
-		return incarnation{q.GetTakeOverSession().GetSession(), taken.GetIncarnation()}, true
+		return opened.GetSession(), true
 	}
 	bind := q.GetBindSession()
-	return incarnation{bind.GetSession(), bind.GetIncarnation()}, f.GetSessionBound() != nil && !bind.GetWithoutEvents()
+	return bind.GetSession(), f.GetSessionBound() != nil && !bind.GetWithoutEvents()
 }

@@ -26,7 +26,7 @@ const maxHasty = 2
 // tenant is what a client process has sent and received for a session.
 type tenant struct {
 	*client
-	incarnation
+	session uint64
 	// attempts holds the copies of each request, and answered the requests whose outcome has arrived.
 	attempts map[uint64][]*attempt
 	answered map[uint64]bool
@@ -41,9 +41,9 @@ type tenant struct {
 	validity
 }
 
-func newTenant(c *client, session incarnation, lastSequence uint64) *tenant {
+func newTenant(c *client, session uint64) *tenant {
 	return &tenant{
-		client: c, incarnation: session, attempts: map[uint64][]*attempt{}, answered: map[uint64]bool{}, acknowledged: lastSequence,
+		client: c, session: session, attempts: map[uint64][]*attempt{}, answered: map[uint64]bool{},
 		refused: map[*grant]bool{}, validity: newValidity(),
 	}
 }

@@ -22,10 +22,6 @@ var (
 // validity holds the answers that allow a client to rely on its grants, and the requests by which it has given them up.
 type validity struct {
 	renewals []renewal
-	// newest is the renewal with the highest version of the TTL.
-	newest renewal
-	// shortened is its last request for a shorter TTL. That limits the renewals up to its version.
-	shortened renewal
 	// holds says until when it may rely on each hold.
 	holds map[*grant]instant
 	// released, revoked and ended say when it first released each grant, answered each revocation, and gave up the session.
@@ -46,25 +42,16 @@ func newValidity() validity {
 type renewal struct {
 	sent          instant
 	length        time.Duration
-	version       uint64
 	grantsChanged engine.Position
 }
 
 type terms interface {
 	GetTtlNs() int64
 	GetGraceNs() int64
-	GetTtlVersion() uint64
 }
 
 func (v *validity) renew(sent instant, t terms, grantsChanged engine.Position) {
-	r := renewal{sent, time.Duration(t.GetTtlNs() - t.GetGraceNs()), t.GetTtlVersion(), grantsChanged}
-	if r.version >= v.newest.version {
-		v.newest = r
-	}
-	// A longer TTL also applies to the heartbeats whose answers it has overtaken.
-	r.version = v.newest.version
-	r.length = max(r.length, v.newest.length)
-	v.renewals = append(v.renewals, r)
+	v.renewals = append(v.renewals, renewal{sent, time.Duration(t.GetTtlNs() - t.GetGraceNs()), grantsChanged})
 }
 
 // reliable returns the part of a time that is certain although the rates of two clocks differ by 1 % from true time.
@@ -84,14 +71,12 @@ func (t *tenant) renounce(a *attempt) {
 		t.released[g] = cmp.Or(t.released[g], a.sent)
 	case *lockstepv1.RevocationSeen:
 		t.revoked[body.GetNumber()] = cmp.Or(t.revoked[body.GetNumber()], a.sent)
-	case *lockstepv1.EndSession, *lockstepv1.LeaveSession:
+	case *lockstepv1.EndSession:
 		t.ended = cmp.Or(t.ended, a.sent)
 	case *lockstepv1.Convert:
 		if !t.answered[a.sequence] {
 			t.conversions[body.GetToken()] = a
 		}
-	case *lockstepv1.ShortenTTL:
-		t.shortened = renewal{sent: a.sent, length: time.Duration(body.GetTtlNs() - body.GetGraceNs()), version: body.GetVersion()}
 	}
 }
 
@@ -111,9 +96,6 @@ func (t *tenant) reliesOn(v history.Valid) {
 	asked := cmp.Or(v.Boot, now)
 	var until instant
 	for _, r := range t.renewals {
-		if past(t.shortened.sent) && r.version <= t.shortened.version {
-			r.length = min(r.length, t.shortened.length)
-		}
 		if r.grantsChanged.Compare(t.received) <= 0 && !g.endedBy(r.grantsChanged) {
 			until = max(until, r.sent+r.length)
 		}

@@ -14,7 +14,7 @@ const GRACE = 0.05; // of the TTL; clocks that are off by 1 % need 2 %
 const KEEPALIVE_MS = 500;
 const MAX_HEARTBEAT_INTERVAL_MS = 10_000;
 const TICK_MS = 250; // timers do not notice that the machine was suspended
-const GONE = ["session_unknown", "session_expired", "session_superseded", "not_yours"];
+const GONE = ["session_unknown", "session_expired", "not_yours"];
 const WAIT_ENDS: Record<string, [string, string, string]> = {
   wait_timed_out: ["aborted", "others held the lock until the wait was over", "timed_out"],
   deadlock: ["aborted", "waiting would end in a deadlock: release your locks, then try again; see `lockstep deadlocks`", "deadlock"],
@@ -218,7 +218,7 @@ export class Session {
     try {
       const { session } = (await this.call("SessionService/OpenSession", body, always)).sessionOpened;
       this.link.log("debug", `opened session ${session} with a TTL of ${this.ttlMs} ms`);
-      this.#header = `${session}.1.${secret.toString("hex")}`;
+      this.#header = `${session}.${secret.toString("hex")}`;
     } catch (error) {
       if (!(error instanceof UnavailableError)) this.#refusal = error;
       this.#expire();
@@ -247,14 +247,11 @@ export class Session {
   async #sendHeartbeat(validity: Span): Promise<boolean> {
     const timeoutMs = Math.min(Math.max(this.ttlMs / 5, 1000), RPC_TIMEOUT_MS);
     const [result] = (await this.link.attempt("SessionService/SendHeartbeats", {}, this.#header, timeoutMs)).heartbeatReply.results;
-    if (["STATE_GONE", "STATE_SUPERSEDED"].includes(result.state)) this.#expire();
+    if (result.state === "STATE_GONE") this.#expire();
     if (result.state === "STATE_NOT_BOUND") this.#stream.abort(); // the next stream binds the session, or learns why it cannot
     if (result.state !== "STATE_ALIVE" || this.over) return false;
     this.#heartbeat = { needs: ordinal(result.grantsPosition), validity };
     this.#advance(this.#position);
-    // A busy leader lengthens TTLs. This client never relies on that, so it can agree at once to go back.
-    const { offeredTtlNs: ttlNs, offeredGraceNs: graceNs, ttlVersion: version } = result;
-    if (ttlNs) this.send("SessionService/ShortenTTL", { ttlNs, graceNs, version }, always).catch(() => {});
     return true;
   }
 
@@ -332,7 +329,7 @@ export class Session {
     else if (kind === "wait_ended" && asking) this.#endWait(asking, event);
     else if (kind === "revoking") held?.revoke(why(event));
     else if (kind === "grant_ended") held?.end(why(event), word(event.reason));
-    else if (["session_expired", "session_ended", "session_gone", "session_taken_over"].includes(kind)) this.#expire();
+    else if (["session_expired", "session_ended", "session_gone"].includes(kind)) this.#expire();
   }
 
   /** Makes up for all that the client has missed without a stream. */

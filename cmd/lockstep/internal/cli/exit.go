@@ -128,7 +128,6 @@ var generalExits = []exitRule{
 	{backup.ErrDamaged, ExitFailure, "use another backup; nothing was changed"},
 	{client.ErrInvalid, ExitUsage, ""},
 	{client.ReasonTooStale, ExitUnavailable, "allow an older answer with --stale, or omit --stale"},
-	{client.ReasonTakenOver, ExitUnavailable, "another process has taken over this session: lockstep sessions"},
 	{client.ReasonNewEpoch, ExitUnavailable, "the cluster was restored from a backup, which ended all sessions; run the command again"},
 	{client.ErrSessionExpired, ExitUnavailable, "the service received no heartbeat from this process for the session's TTL; " +
 		"run the command again"},

@@ -49,7 +49,7 @@ node may know more. Nodes write records in batches, so those of the last second 
 asked to release the lock), revoked, broken (taken away without asking), key-dropped (a client of
 Redis deleted or overwrote a key of its principal without comparing the value), left-locked (the
 session of a persistent lock ended), value-set, value-cleared, policy-set, rights-set, routes-set,
-session-opened, session-taken-over, session-ended, session-expired, lease-queued, members-changed,
+session-opened, session-ended, session-expired, lease-queued, members-changed,
 backup-sent, refused, connection-refused.
 Without --action, it shows all except session-opened and session-ended.`,
 		Example: `  lockstep history /deploy --since 7d

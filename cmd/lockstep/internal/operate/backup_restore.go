@@ -23,7 +23,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/engine"
 	"lockstep/internal/backups"
 	"lockstep/internal/render"
 	"lockstep/internal/settings"
@@ -163,7 +162,7 @@ names and addresses. If the two differ, choose with --members.
 The restored cluster is a new one. Old disks cannot join it. Everything that happened after the
 backup is lost, except that fencing tokens continue above all that were ever issued. Locks of the
 backup stay locked for as long as their holders may have been promised, counted from the start: for
-a session, its TTL times sessions.lengthening; for a lease, the longest TTL that it has had, and at
+a session, its TTL; for a lease, the longest TTL that it has had, and at
 least --keep-leases. A lease can be released, but not extended. Persistent locks, values, policies
 and rights stay.
 
@@ -225,9 +224,8 @@ data directory. Then name the highest token that any resource has seen with --ab
 			}
 		}
 		state.Later, _ = auditlog.LastEntry(s.AuditDirectory())
-		promised := engine.Promises{Lengthening: max(h.Lengthening, int(s.Sessions.Lengthening)), Hold: *keepLeases}
 		begun, err := offline.Create(s.Data, state, epoch.Config{
-			Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), AboveToken: f.above, Promised: promised,
+			Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), AboveToken: f.above, KeepLeases: *keepLeases,
 			Rand: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		}, quiet)
 		if err != nil {
@@ -250,7 +248,7 @@ data directory. Then name the highest token that any resource has seen with --ab
 				Backup    backup.Header `json:"backup"`
 			}{begun, s.Node, s.Data, h})
 		}
-		err = render.Fprintf(out.Stdout, "%s", render.Lines(restoredText(s, h, begun, promised, members)))
+		err = render.Fprintf(out.Stdout, "%s", render.Lines(restoredText(s, h, begun, *keepLeases, members)))
 		if err == nil && missing != nil && os.Geteuid() == 0 {
 			err = render.Fprintf(out.Stdout, "\n%s is new and belongs to root. If the node runs as another user: chown -R USER %s\n", s.Data, s.Data)
 		}
@@ -291,13 +289,13 @@ func checkClusterStopped(ctx context.Context, out cli.Output, s *settings.Loaded
 }
 
 // restoredText says what has happened and what to do next.
-func restoredText(s *settings.Loaded, h backup.Header, begun epoch.Begun, promised engine.Promises, members map[string]string) string {
+func restoredText(s *settings.Loaded, h backup.Header, begun epoch.Begun, keepLeases time.Duration, members map[string]string) string {
 	text := fmt.Sprintf("Restored cluster %s on %s, as it was at %s, to %s.\nIt begins epoch %d with ID %s. Its first fencing token is %d.\n"+
 		"If a resource has seen a higher token, an earlier restore ran with a clock that was ahead. Then empty the directory, and\n"+
 		"restore again with --above-token and that token.\n"+
 		"Certificates and passwords that were revoked after the backup work again: revoke them again.\n\n",
 		s.Cluster, s.Node, h.Saved.UTC().Format("2006-01-02 15:04:05 MST"), s.Data, begun.Epoch, begun.ClusterID, begun.FirstToken)
-	text += begun.Kept.Explain(promised) + "\n"
+	text += begun.Kept.Explain(keepLeases) + "\n"
 	if h.Leases > 0 {
 		text += render.RestoredLeases(h.Leases) + "\n"
 	}

@@ -97,7 +97,7 @@ func isNotable(e *engine.Event) bool {
 	case engine.EventGrantEnded:
 		return e.Reason != engine.EndReleased && e.Reason != engine.EndSessionEnded
 	case engine.EventWaitEnded, engine.EventRevoking, engine.EventLeftBehind, engine.EventLeadershipBegan,
-		engine.EventSessionJeopardy, engine.EventSessionAlive, engine.EventSessionExpired, engine.EventSessionTakenOver:
+		engine.EventSessionJeopardy, engine.EventSessionAlive, engine.EventSessionExpired:
 		return true
 	default:
 		return false

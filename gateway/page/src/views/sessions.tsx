@@ -82,6 +82,5 @@ function stateOf(s: v1.SessionInfoJson): string {
   if (s.state === "SESSION_STATE_KIND_EXPIRED") return "ended";
   if (s.lease && s.remainingNs) return `lease, ends in ${duration(ms(s.remainingNs))}`;
   if (s.lease) return s.ttlNs || s.waiters ? "lease" : "lease, until released";
-  if (s.left) return `kept without a process, ${ends}`;
   return s.ending ? `silent, ${ends}` : "alive";
 }
