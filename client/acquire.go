@@ -77,7 +77,7 @@ func (a *acquire) run(ctx context.Context) error {
 }
 
 func (a *acquire) obtain(ctx context.Context) error {
-	if c := a.session.client; c.cfg.LongWait > 0 {
+	if c := a.session.cluster; c.cfg.LongWait > 0 {
 		defer c.mono().AfterFunc(c.cfg.LongWait, func() { a.reportWait(ctx) }).Stop()
 	}
 	if err := a.do(ctx); err != nil {
@@ -105,7 +105,7 @@ func (a *acquire) decidedLocked(d decision) {
 	switch {
 	case a.releasePendingLocked(d.err):
 		probe.Reached(probe.ClientAcquiredWhatItLetsGo)
-		a.reissueLocked(s.client.backoffFor(a.refusals))
+		a.reissueLocked(s.cluster.backoffFor(a.refusals))
 		a.refusals++
 		return
 	case d.err != nil:
@@ -158,8 +158,8 @@ func (a *acquire) attachLocked(p *part, token Token, remaining time.Duration) {
 // awaitValidityLocked reports whether all grants have become valid. Otherwise it sets failure, unless ctx has ended.
 func (a *acquire) awaitValidityLocked(ctx context.Context) bool {
 	s := a.session
-	now := s.client.now()
-	for granted := now.Mono; ; now = s.client.now() {
+	now := s.cluster.now()
+	for granted := now.Mono; ; now = s.cluster.now() {
 		valid := true
 		a.failure = s.closedLocked(a.op, a.path)
 		for i := range a.parts {

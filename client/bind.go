@@ -63,14 +63,14 @@ func (b *binding) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
 	case bound != nil:
 		s.feed.begin(position(bound.GetPosition()))
 		l.mu.Lock()
-		l.flushLocked(l.client.mono().Now())
+		l.flushLocked(l.cluster.mono().Now())
 		s.nextBeat = time.Time{}
 		b.on.kickLocked()
 		l.mu.Unlock()
 	case f.GetRefusal() != nil:
 		s.over(refused("session", "", f.GetRefusal()))
 	case err != nil:
-		l.client.log.Error("a node refuses to bind a session", "session", s.id, "node", b.on.node(), "why", err)
+		l.cluster.log.Error("a node refuses to bind a session", "session", s.id, "node", b.on.node(), "why", err)
 		b.on.close(err)
 	default:
 		b.on.close(unexpected("bind", "", f))

@@ -61,7 +61,7 @@ func (l *link) noteServed() {
 
 // noteUnserved records that calls have waited for a leader during another sweep.
 func (l *link) noteUnserved(elapsed time.Duration) {
-	timeout, b := l.client.cfg.BreakerTimeout, &l.breaker
+	timeout, b := l.cluster.cfg.BreakerTimeout, &l.breaker
 	l.mu.Lock()
 	b.unserved += elapsed
 	var send *breakerProbe
@@ -81,7 +81,7 @@ func (l *link) noteUnserved(elapsed time.Duration) {
 		l.submit(&send.call)
 	}
 	if opened {
-		l.client.log.Warn("the service is down; calls with a time limit fail at once until it is back", "link", l.index)
+		l.cluster.log.Warn("the service is down; calls with a time limit fail at once until it is back", "link", l.index)
 	}
 }
 

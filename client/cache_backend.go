@@ -15,11 +15,11 @@ func (b internalAPI) RequestTimeout() time.Duration { return b.cluster.cfg.Reque
 
 // Refuse returns the error of the circuit breaker for a read with this context, or nil.
 func (b internalAPI) Refuse(ctx context.Context, op, path string) error {
-	one, err := b.target.owner(path)
+	cluster, err := b.target.owner(path)
 	if err != nil {
 		return withOp(op, path, err)
 	}
-	return one.blame(one.links[0].breaker.refuse(ctx, op, path, noLimit))
+	return cluster.blame(cluster.links[0].breaker.refuse(ctx, op, path, noLimit))
 }
 
 // ClusterOf returns the cluster of an acquired lease.

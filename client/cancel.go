@@ -22,7 +22,7 @@ func (r *request) withdraw(why error) error {
 		unknown.Err, unknown.Cause = ErrOutcomeUnknown, why
 	}
 	s.mu.Unlock()
-	timer := s.client.mono().NewTimer(cancelTimeout)
+	timer := s.cluster.mono().NewTimer(cancelTimeout)
 	defer timer.Stop()
 	select {
 	case <-r.ready:

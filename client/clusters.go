@@ -21,9 +21,9 @@ func (c *Client) For(ctx context.Context, path string) (*Cluster, error) {
 		return c.home, nil
 	}
 	var owner *Cluster
-	err := route(ctx, c, routed{op: "find the cluster of", path: path}, func(ctx context.Context, one *Cluster, _ time.Duration) error {
-		owner = one
-		return one.checkServes(ctx, path)
+	err := route(ctx, c, routed{op: "find the cluster of", path: path}, func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
+		owner = cluster
+		return cluster.checkServes(ctx, path)
 	})
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func (c *Client) Clusters(ctx context.Context) ([]*Cluster, error) {
 	if !r.active() {
 		return []*Cluster{c.home}, nil
 	}
-	known, err := r.clients(r.clusters().Names())
+	known, err := r.clustersNamed(r.clusters().Names())
 	if err != nil {
 		return nil, withOp("list clusters", "", err)
 	}
@@ -74,27 +74,27 @@ func (c *Client) Clusters(ctx context.Context) ([]*Cluster, error) {
 	if first < 0 && !slices.ContainsFunc(errs, func(err error) bool { return errors.Is(err, errRerouted) }) {
 		return nil, errs[0]
 	}
-	all, err := r.clients(r.clusters().Names())
+	all, err := r.clustersNamed(r.clusters().Names())
 	return all, withOp("list clusters", "", err)
 }
 
 // race calls try for all clusters at once, and returns the index of one that has succeeded. It cancels the others then. If
 // all fail, it returns -1 and their errors. The error of a silent cluster that has left the federation is errRerouted.
-func (r *router) race(ctx context.Context, clients []*Cluster, try func(ctx context.Context, i int) error) (first int, errs []error) {
+func (r *router) race(ctx context.Context, clusters []*Cluster, try func(ctx context.Context, i int) error) (first int, errs []error) {
 	ctx, finish := context.WithCancel(ctx)
 	defer finish()
-	errs = make([]error, len(clients))
-	inParallel(clients, func(i int, one *Cluster) {
+	errs = make([]error, len(clusters))
+	inParallel(clusters, func(i int, cluster *Cluster) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		defer r.track(&pendingRequest{at: one, needed: func() bool { return !r.isRemoved(one) }, interrupt: cancel})()
+		defer r.track(&pendingRequest{at: cluster, needed: func() bool { return !r.isRemoved(cluster) }, interrupt: cancel})()
 		switch err := try(ctx, i); {
 		case err == nil:
 			finish()
-		case r.isRemoved(one):
+		case r.isRemoved(cluster):
 			errs[i] = errRerouted
 		default:
-			errs[i] = one.blame(err)
+			errs[i] = cluster.blame(err)
 		}
 	})
 	return slices.Index(errs, nil), errs
@@ -102,7 +102,7 @@ func (r *router) race(ctx context.Context, clients []*Cluster, try func(ctx cont
 
 // In returns the cluster that a listing or an event names, or the home cluster for an empty name.
 // It sends no request, and returns [ErrInvalid] with [ReasonWrongCluster] for an unknown name.
-func (c *Client) In(cluster string) (*Cluster, error) { return c.router.client(cluster) }
+func (c *Client) In(cluster string) (*Cluster, error) { return c.router.cluster(cluster) }
 
 // Cluster returns the cluster that the session belongs to.
-func (s *Session) Cluster() *Cluster { return s.client }
+func (s *Session) Cluster() *Cluster { return s.cluster }

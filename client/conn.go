@@ -85,7 +85,7 @@ func openChannel(
 
 // open opens another stream, which ends with the connection.
 func (c *conn) open(purpose transport.Purpose) (*channel, error) {
-	client := c.link.client
+	client := c.link.cluster
 	ctx, cancel := client.withTimeout(c.ctx, client.cfg.DialTimeout)
 	defer cancel()
 	ch, err := openChannel(ctx, c.raw, purpose, client.hello(), smallQueue)
@@ -122,11 +122,11 @@ func (l *link) openConn(ctx context.Context, address string) (*conn, error) {
 
 // openWithRetry dials one specific node, and retries while that node is busy.
 func (l *link) openWithRetry(ctx context.Context, address string, ignoreEpoch bool) (*conn, error) {
-	ctx, cancel := l.client.withTimeout(ctx, l.client.cfg.DialTimeout)
+	ctx, cancel := l.cluster.withTimeout(ctx, l.cluster.cfg.DialTimeout)
 	defer cancel()
 	for n := 1; ; n++ {
 		c, err := l.dial(ctx, address, ignoreEpoch)
-		if !errors.Is(err, transport.ErrBusy) || !l.client.pause(ctx, n) {
+		if !errors.Is(err, transport.ErrBusy) || !l.cluster.pause(ctx, n) {
 			return c, err
 		}
 	}
@@ -134,9 +134,9 @@ func (l *link) openWithRetry(ctx context.Context, address string, ignoreEpoch bo
 
 // dial implements openConn. With ignoreEpoch, the client neither sends its epoch nor adopts the node's.
 func (l *link) dial(ctx context.Context, address string, ignoreEpoch bool) (*conn, error) {
-	ctx, cancel := l.client.withTimeout(ctx, l.client.cfg.DialTimeout)
+	ctx, cancel := l.cluster.withTimeout(ctx, l.cluster.cfg.DialTimeout)
 	defer cancel()
-	raw, err := l.client.deps.Network.Dial(ctx, address)
+	raw, err := l.cluster.deps.Network.Dial(ctx, address)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", address, dialError(address, err))
 	}
@@ -163,7 +163,7 @@ func dialError(address string, err error) error {
 }
 
 func (c *conn) handshake(ctx context.Context, ignoreEpoch bool) error {
-	hello := c.link.client.hello()
+	hello := c.link.cluster.hello()
 	if ignoreEpoch {
 		hello.Epoch, hello.ClusterId = 0, ""
 	}
@@ -175,7 +175,7 @@ func (c *conn) handshake(ctx context.Context, ignoreEpoch bool) error {
 		return err
 	}
 	c.ops = ops
-	asked := c.link.client.mono().Now()
+	asked := c.link.cluster.mono().Now()
 	w, err := ops.readWelcome()
 	if err != nil {
 		if ctx.Err() != nil {
@@ -183,9 +183,9 @@ func (c *conn) handshake(ctx context.Context, ignoreEpoch bool) error {
 		}
 		return err
 	}
-	c.welcome, c.detector.roundTrip = w, c.link.client.mono().Since(asked)
+	c.welcome, c.detector.roundTrip = w, c.link.cluster.mono().Since(asked)
 	if !ignoreEpoch {
-		return c.link.client.noteWelcome(w)
+		return c.link.cluster.noteWelcome(w)
 	}
 	if p := w.GetProblem(); p != nil {
 		_, err = classify(p)
@@ -198,7 +198,7 @@ func (c *conn) node() string { return c.welcome.GetNode() }
 
 // hearLocked records that the node is alive.
 func (c *conn) hearLocked() {
-	c.heard = c.link.client.mono().Now()
+	c.heard = c.link.cluster.mono().Now()
 	c.detector.heard()
 	c.owedSince = time.Time{}
 	c.useful = true
@@ -225,7 +225,7 @@ func (c *conn) readOps() {
 			return
 		}
 		if f.GetRefusal().GetFederated() { // the cluster may have been divided since the Welcome
-			c.link.client.federated.Store(true)
+			c.link.cluster.federated.Store(true)
 		}
 		if c.link.feed(c, f) {
 			continue

@@ -21,9 +21,9 @@ func (l *link) connect(ctx context.Context, avoid string) (*conn, error) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	addresses := l.client.candidates(avoid)
+	addresses := l.cluster.candidates(avoid)
 	results := make(chan dialResult, len(addresses))
-	hedge := l.client.mono().NewTicker(hedgeDelay)
+	hedge := l.cluster.mono().NewTicker(hedgeDelay)
 	defer hedge.Stop()
 	var errs []error
 	for running := 0; len(addresses)+running > 0; {

@@ -54,8 +54,8 @@ func acquireAtOwner(ctx context.Context, t Target, path string, opts []LockOptio
 	options := lockOptionsOf(opts)
 	var grant *Grant
 	q := routed{op: "acquire", path: path, wait: options.wait, stays: options.persistent}
-	err := route(ctx, t, q, func(ctx context.Context, one *Cluster, wait time.Duration) (err error) {
-		grant, err = one.acquireOwn(ctx, path, wait, opts)
+	err := route(ctx, t, q, func(ctx context.Context, cluster *Cluster, wait time.Duration) (err error) {
+		grant, err = cluster.acquireOwn(ctx, path, wait, opts)
 		return err
 	})
 	return grant, err
@@ -81,8 +81,8 @@ func (c *Cluster) acquireOwn(ctx context.Context, path string, wait time.Duratio
 
 // writeAtOwner calls write with the default session of the cluster that owns a path.
 func writeAtOwner(ctx context.Context, t Target, op, path string, write func(*Session) error) error {
-	return route(ctx, t, routed{op: op, path: path, stays: true}, func(ctx context.Context, one *Cluster, _ time.Duration) error {
-		s, err := one.defaultSession.get(ctx, one)
+	return route(ctx, t, routed{op: op, path: path, stays: true}, func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
+		s, err := cluster.defaultSession.get(ctx, cluster)
 		if err != nil {
 			return err
 		}

@@ -73,8 +73,8 @@ func (l *link) unreachable(err error) {
 	if l.ctx.Err() != nil {
 		return
 	}
-	l.client.log.Warn("no node can be reached", "link", l.index, "why", err)
-	l.client.reloadEndpoints()
+	l.cluster.log.Warn("no node can be reached", "link", l.index, "why", err)
+	l.cluster.reloadEndpoints()
 	l.mu.Lock()
 	l.why = err
 	l.noteRoundLocked(err)
@@ -115,7 +115,7 @@ func (g searchGoal) answeredLocked(n *conn) bool {
 // followLeader looks for a connection to the leader unless n already has one, or the client prefers its
 // endpoints or the nearest node.
 func (l *link) followLeader(n *conn, leader *lockstepv1.Member) {
-	if !l.client.mayDial(leader.GetAddress()) || leader.GetNode() == n.node() || l.client.cfg.PreferEndpoints || l.nearest {
+	if !l.cluster.mayDial(leader.GetAddress()) || leader.GetNode() == n.node() || l.cluster.cfg.PreferEndpoints || l.nearest {
 		return
 	}
 	l.seek(n, searchGoal{leader: leader.GetAddress()})
@@ -123,8 +123,8 @@ func (l *link) followLeader(n *conn, leader *lockstepv1.Member) {
 
 // handleProblem handles a problem that the node on n has reported.
 func (l *link) handleProblem(n *conn, p *lockstepv1.Problem) {
-	if leader := p.GetLeader(); l.client.mayDial(leader.GetAddress()) && leader.GetNode() != n.node() {
-		l.client.noteLeader(leader)
+	if leader := p.GetLeader(); l.cluster.mayDial(leader.GetAddress()) && leader.GetNode() != n.node() {
+		l.cluster.noteLeader(leader)
 		l.mu.Lock()
 		missed := l.missed
 		l.mu.Unlock()
@@ -144,14 +144,14 @@ func (l *link) handleProblem(n *conn, p *lockstepv1.Problem) {
 func (l *link) seek(n *conn, g searchGoal) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now := l.client.mono().Now()
+	now := l.cluster.mono().Now()
 	if l.closed || l.seeking || l.conn != n || now.Before(l.seekAfter) {
 		return
 	}
 	l.seeking, g.heard = true, n.heard
-	l.client.running.Go(func() {
+	l.cluster.running.Go(func() {
 		if g.why != nil { // not under mu: the program's logger may block
-			l.client.log.Warn("looking for another node", "link", l.index, "why", g.why)
+			l.cluster.log.Warn("looking for another node", "link", l.index, "why", g.why)
 		}
 		l.search(n, g)
 	})
@@ -193,7 +193,7 @@ func (l *link) reach(n *conn, g searchGoal) *conn {
 // would then be in jeopardy although nothing has failed.
 func (l *link) drain(n *conn) {
 	const pollInterval, drainTimeout = 10 * time.Millisecond, time.Second
-	mono := l.client.mono()
+	mono := l.cluster.mono()
 	for began := mono.Now(); mono.Since(began) < drainTimeout; {
 		l.mu.Lock()
 		sent, owed := n.beats.oldest()
@@ -226,7 +226,7 @@ func (l *link) search(n *conn, g searchGoal) {
 	if l.conn != n || g.nearer || g.answeredLocked(n) {
 		l.seekTries = 0 // false alarms must not delay the search after a true one
 	}
-	l.seekAfter = l.client.mono().Now().Add(minSeekBackoff/2 + pause(l.seekTries, minSeekBackoff, maxSeekBackoff, l.client.rng.draw))
+	l.seekAfter = l.cluster.mono().Now().Add(minSeekBackoff/2 + pause(l.seekTries, minSeekBackoff, maxSeekBackoff, l.cluster.rng.draw))
 	l.seekTries++
 	if better != nil {
 		l.seekTries = 0

@@ -38,7 +38,7 @@ func (s *Session) End(ctx context.Context) error {
 		return f.ignoreEnded(s.cause)
 	}
 	s.ending = true
-	now := s.client.now()
+	now := s.cluster.now()
 	for h := range s.grants.watched {
 		h.invalidateLocked(&Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: "the session is being ended", Reason: ReasonReleased})
 	}

@@ -85,7 +85,7 @@ func (x *extension) decidedLocked(d decision) {
 // even if this is the answer to a later one. The validity that the client has had stays safe, too, because holds only
 // grow.
 func (x *extension) applyLocked(remaining time.Duration) error {
-	h, now := x.held, x.session.client.now()
+	h, now := x.held, x.session.cluster.now()
 	h.hold = validity.Later(h.hold, validity.Since(x.first, validity.HoldLength(remaining)), now)
 	x.session.refreshLocked(now)
 	if h.hold.Remaining(now) <= 0 {

@@ -26,7 +26,7 @@ type gathering[A backend.Response] struct {
 	op, prefix string
 	options    readOptions
 	// fetch asks one cluster. alone is set if no other is asked. Calls may be concurrent.
-	fetch func(ctx context.Context, one *Cluster, alone bool) (A, error)
+	fetch func(ctx context.Context, cluster *Cluster, alone bool) (A, error)
 }
 
 // gather returns the responses of all owners for a Client, and a single response for a Cluster.
@@ -37,8 +37,8 @@ func (g gathering[A]) gather(ctx context.Context) ([]share[A], error) {
 		return g.gatherFromOwners(ctx, c)
 	}
 	var s share[A]
-	err := route(ctx, g.target, routed{op: g.op, path: g.prefix}, func(ctx context.Context, one *Cluster, _ time.Duration) error {
-		s = g.ask(ctx, one, true /* alone */)
+	err := route(ctx, g.target, routed{op: g.op, path: g.prefix}, func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
+		s = g.ask(ctx, cluster, true /* alone */)
 		return s.err
 	})
 	if err != nil {
@@ -54,12 +54,12 @@ func (g gathering[A]) gatherFromOwners(ctx context.Context, c *Client) ([]share[
 	q := routed{op: g.op, path: g.prefix, began: c.home.mono().Now()}
 	var latest routes.Routes
 	for {
-		owners, err := c.router.clients(c.router.routes().Below(prefix).Owners())
+		owners, err := c.router.clustersNamed(c.router.routes().Below(prefix).Owners())
 		if err != nil {
 			return nil, withOp(g.op, g.prefix, err)
 		}
 		shares := make([]share[A], len(owners))
-		inParallel(owners, func(i int, one *Cluster) { shares[i] = g.ask(ctx, one, len(owners) == 1) })
+		inParallel(owners, func(i int, cluster *Cluster) { shares[i] = g.ask(ctx, cluster, len(owners) == 1) })
 		latest = g.learn(c.router, latest, shares)
 		if complete := covering(latest, prefix, shares); complete != nil {
 			return complete, nil
@@ -77,16 +77,16 @@ func (g gathering[A]) gatherFromOwners(ctx context.Context, c *Client) ([]share[
 	}
 }
 
-func (g gathering[A]) ask(ctx context.Context, one *Cluster, alone bool) share[A] {
-	s := share[A]{from: one}
-	err := g.target.attempt(ctx, one, routed{path: cmp.Or(g.prefix, routes.Root)}, func(ctx context.Context) (err error) {
-		s.answer, err = g.fetch(ctx, one, alone)
+func (g gathering[A]) ask(ctx context.Context, cluster *Cluster, alone bool) share[A] {
+	s := share[A]{from: cluster}
+	err := g.target.attempt(ctx, cluster, routed{path: cmp.Or(g.prefix, routes.Root)}, func(ctx context.Context) (err error) {
+		s.answer, err = g.fetch(ctx, cluster, alone)
 		return err
 	})
 	if err == nil {
-		s.table, err = one.parseTable(s.answer.GetInfo().GetRoutes())
+		s.table, err = cluster.parseTable(s.answer.GetInfo().GetRoutes())
 	}
-	s.err = one.blame(err)
+	s.err = cluster.blame(err)
 	return s
 }
 
@@ -136,11 +136,11 @@ func readOf[A backend.Response](shares []share[A], i int) ReadInfo {
 }
 
 // inParallel calls do for each of at least one cluster, and waits for all calls.
-func inParallel(clients []*Cluster, do func(i int, one *Cluster)) {
+func inParallel(clusters []*Cluster, do func(i int, cluster *Cluster)) {
 	var calls sync.WaitGroup
-	for i := 1; i < len(clients); i++ {
-		calls.Go(func() { do(i, clients[i]) })
+	for i := 1; i < len(clusters); i++ {
+		calls.Go(func() { do(i, clusters[i]) })
 	}
-	do(0, clients[0])
+	do(0, clusters[0])
 	calls.Wait()
 }

@@ -67,7 +67,7 @@ func (c *conn) kickLocked() {
 
 // beatLoop sends the heartbeats of the connection's sessions when they are due.
 func (c *conn) beatLoop() {
-	mono := c.link.client.mono()
+	mono := c.link.cluster.mono()
 	timer := mono.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
@@ -100,7 +100,7 @@ func (c *conn) beatLoop() {
 // there is none.
 func (c *conn) due(now time.Time) (due []*Session, next time.Time) {
 	l := c.link
-	wall := l.client.deps.Clocks.Wall()
+	wall := l.cluster.deps.Clocks.Wall()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.sessions {
@@ -130,7 +130,7 @@ func (c *conn) beat(sessions []*Session) error {
 	b.lastID++
 	id := b.lastID
 	delete(b.bundles, b.lastID-maxBundlesInFlight)
-	b.bundles[b.lastID] = bundle{stamp: l.client.stamp(), from: l.client.now(), sessions: sessions}
+	b.bundles[b.lastID] = bundle{stamp: l.cluster.stamp(), from: l.cluster.now(), sessions: sessions}
 	l.mu.Unlock()
 	return c.sendBeats(id, heartbeats)
 }
@@ -143,7 +143,7 @@ func (c *conn) sendBeats(id uint64, heartbeats []*lockstepv1.Heartbeat) error {
 			return err
 		}
 		c.beats.channel = channel
-		c.link.client.running.Go(func() { c.close(fmt.Errorf("heartbeats to %s: %w", c.address, c.readBeats(channel))) })
+		c.link.cluster.running.Go(func() { c.close(fmt.Errorf("heartbeats to %s: %w", c.address, c.readBeats(channel))) })
 	}
 	body := &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: &lockstepv1.SendHeartbeats{Heartbeats: heartbeats}}
 	return c.beats.channel.out.TryEnqueueMessage(&lockstepv1.ClientFrame{Id: id, Body: body})
@@ -155,7 +155,7 @@ func (c *conn) readBeats(ch *channel) error {
 	if err != nil {
 		return err
 	}
-	if err := c.link.client.noteWelcome(w); err != nil {
+	if err := c.link.cluster.noteWelcome(w); err != nil {
 		c.link.mu.Lock()
 		defer c.link.mu.Unlock()
 		c.useful = false // so that the client pauses before it connects again
@@ -233,9 +233,9 @@ func (c *conn) handleResult(s *Session, b bundle, r *lockstepv1.HeartbeatResult)
 // retryHeartbeats schedules new heartbeats early for sessions whose heartbeats were not acknowledged.
 func (l *link) retryHeartbeats(c *conn, p *lockstepv1.Problem, sessions ...*Session) {
 	l.mu.Lock()
-	now := l.client.mono().Now()
+	now := l.cluster.mono().Now()
 	for _, s := range sessions {
-		soon := max(pause(s.beatTries, min(minHeartbeatBackoff, s.interval), s.interval, l.client.rng.draw), time.Duration(p.GetRetryAfterNs()))
+		soon := max(pause(s.beatTries, min(minHeartbeatBackoff, s.interval), s.interval, l.cluster.rng.draw), time.Duration(p.GetRetryAfterNs()))
 		s.beatTries++
 		if at := now.Add(soon); at.Before(s.nextBeat) {
 			s.nextBeat = at

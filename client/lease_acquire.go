@@ -88,14 +88,14 @@ func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptio
 	}
 	var l *Lease
 	var strays []*Lease
-	err := route(ctx, t, q, func(ctx context.Context, one *Cluster, wait time.Duration) error {
-		if err := one.links[0].breaker.refuse(ctx, q.op, r.Path, wait); err != nil {
+	err := route(ctx, t, q, func(ctx context.Context, cluster *Cluster, wait time.Duration) error {
+		if err := cluster.links[0].breaker.refuse(ctx, q.op, r.Path, wait); err != nil {
 			return err
 		}
 		if r.Secret == "" || !q.stays && l.over { // a withdrawal has used the secret up
 			r.Secret = t.homeCluster().newLeaseSecret()
 		}
-		l = one.Lease(r.Secret)
+		l = cluster.Lease(r.Secret)
 		l.onQueued = r.OnQueued
 		err := l.acquire(ctx, r.message(new(options.waiting(wait))))
 		if l.stray {

@@ -10,18 +10,18 @@ import (
 
 // Cluster returns the cluster that has the lease. It is empty without a federation, and while the handle does not know.
 func (l *Lease) Cluster() string {
-	if one := l.cluster.Load(); one != nil {
-		return string(one.origin())
+	if cluster := l.cluster.Load(); cluster != nil {
+		return string(cluster.origin())
 	}
 	return ""
 }
 
 // askLease sends a request to the cluster of a lease. A secret does not name that cluster, so a handle that does not know it asks all.
 func askLease[A any](ctx context.Context, l *Lease, q *query, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
-	one := l.cluster.Load()
-	if one != nil {
-		answer, err := ask(ctx, one.links[0], q, get)
-		return answer, one.blame(err)
+	cluster := l.cluster.Load()
+	if cluster != nil {
+		answer, err := ask(ctx, cluster.links[0], q, get)
+		return answer, cluster.blame(err)
 	}
 	if !l.client.Federated() {
 		answer, err := ask(ctx, l.client.home.links[0], q, get)
@@ -32,22 +32,22 @@ func askLease[A any](ctx context.Context, l *Lease, q *query, get func(*lockstep
 			return answer, err
 		}
 	}
-	clients, err := l.client.Clusters(ctx)
+	clusters, err := l.client.Clusters(ctx)
 	if err != nil {
 		return nil, err
 	}
 	q.first = l.now() // no copy is sent earlier
-	answers := make([]*A, len(clients))
-	first, errs := l.client.router.race(ctx, clients, func(ctx context.Context, i int) (err error) {
+	answers := make([]*A, len(clusters))
+	first, errs := l.client.router.race(ctx, clusters, func(ctx context.Context, i int) (err error) {
 		again := leaseQuery(q.op, q.path)
 		again.frame.Body = q.frame.GetBody()
-		answers[i], err = ask(ctx, clients[i].links[0], again, get)
+		answers[i], err = ask(ctx, clusters[i].links[0], again, get)
 		return err
 	})
 	if first < 0 {
 		return nil, slices.MaxFunc(errs, func(a, b error) int { return leaseErrorRank(a) - leaseErrorRank(b) })
 	}
-	l.cluster.Store(clients[first])
+	l.cluster.Store(clusters[first])
 	return answers[first], nil
 }
 

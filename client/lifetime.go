@@ -53,7 +53,7 @@ func (s *Session) acknowledged(from validity.Reading, stamp time.Duration, r *lo
 		probe.Reached(probe.ClientBeatOvertookEvents)
 	}
 	s.observeAcknowledged(traffic.AcknowledgedHeartbeat, stamp, behind)
-	now := s.client.now()
+	now := s.cluster.now()
 	if s.state == StateJeopardy && s.lifetime.span != (validity.Span{}) {
 		probe.Reached(probe.ClientHeardWhileInJeopardy)
 	}
@@ -69,7 +69,7 @@ func (s *Session) catchUpLocked() bool {
 	if !l.due(s.feed.seen) {
 		return false
 	}
-	now := s.client.now()
+	now := s.cluster.now()
 	l.pending, l.grantSpan = false, validity.Later(l.grantSpan, l.next, now)
 	s.refreshLocked(now)
 	return true

@@ -21,8 +21,8 @@ import (
 //
 // Lock order: Session.mu before link.mu before Cluster.mu.
 type link struct {
-	client *Cluster
-	index  int
+	cluster *Cluster
+	index   int
 	// nearest is set if the link prefers the nearest node to the leader.
 	nearest bool
 	ctx     context.Context
@@ -64,7 +64,7 @@ type link struct {
 
 func newLink(c *Cluster, index int) *link {
 	l := &link{
-		client: c, index: index, ctx: c.ctx,
+		cluster: c, index: index, ctx: c.ctx,
 		ready: make(chan struct{}), failures: make(chan dialRound, 1), found: make(chan *conn),
 		sessions: make(map[SessionID]*Session),
 	}
@@ -73,8 +73,8 @@ func newLink(c *Cluster, index int) *link {
 }
 
 func (l *link) start() {
-	l.client.running.Go(l.run)
-	l.client.running.Go(l.sweepLoop)
+	l.cluster.running.Go(l.run)
+	l.cluster.running.Go(l.sweepLoop)
 }
 
 // run maintains a connection until the client is closed.
@@ -87,7 +87,7 @@ func (l *link) run() {
 		case l.serve(c):
 			tries = 0 // a connection that failed right after the Welcome does not count
 		}
-		if !l.client.pause(l.ctx, tries) {
+		if !l.cluster.pause(l.ctx, tries) {
 			return
 		}
 		tries++
@@ -127,10 +127,10 @@ func (l *link) guard(c *conn) *conn {
 
 // adopt makes c the link's connection and sends the waiting calls on it.
 func (l *link) adopt(c *conn) {
-	l.client.log.Info("connected", "node", c.node(), "address", c.address, "transport", c.raw.Peer().Transport, "link", l.index)
+	l.cluster.log.Info("connected", "node", c.node(), "address", c.address, "transport", c.raw.Peer().Transport, "link", l.index)
 	l.mu.Lock()
 	l.missed = false
-	now := l.client.mono().Now()
+	now := l.cluster.mono().Now()
 	l.conn = c
 	l.why = nil
 	c.heard = now
@@ -146,8 +146,8 @@ func (l *link) adopt(c *conn) {
 	}
 	l.flushLocked(now)
 	l.mu.Unlock()
-	l.client.running.Go(c.readOps)
-	l.client.running.Go(c.beatLoop)
+	l.cluster.running.Go(c.readOps)
+	l.cluster.running.Go(c.beatLoop)
 	l.watches.attach(c)
 	l.followLeader(c, c.welcome.GetLeader())
 }
@@ -188,7 +188,7 @@ func (l *link) drop(c *conn, why error) (useful bool) {
 	useful = c.useful
 	l.mu.Unlock()
 	if !closed {
-		l.client.log.Info("disconnected", "node", c.node(), "address", c.address, "link", l.index, "why", why)
+		l.cluster.log.Info("disconnected", "node", c.node(), "address", c.address, "link", l.index, "why", why)
 	}
 	return useful
 }
@@ -201,8 +201,8 @@ func (l *link) submit(c *call) {
 	if c.link == nil { // a request has it from the start, and others may read it
 		c.link = l
 	}
-	if timeout := l.client.cfg.RequestTimeout; timeout > 0 && !c.oneConn {
-		c.deadline = l.client.mono().Now().Add(timeout)
+	if timeout := l.cluster.cfg.RequestTimeout; timeout > 0 && !c.oneConn {
+		c.deadline = l.cluster.mono().Now().Add(timeout)
 	}
 	if l.closed {
 		c.settled = true
@@ -237,7 +237,7 @@ func (l *link) sendLocked(c *call) bool {
 		return false
 	}
 	if c.timed && !c.sent {
-		c.stamp, c.first = l.client.stamp(), l.client.now()
+		c.stamp, c.first = l.cluster.stamp(), l.cluster.now()
 	}
 	n.lastID++
 	c.frame.Id = n.lastID
@@ -250,7 +250,7 @@ func (l *link) sendLocked(c *call) bool {
 		// The queue is full, or the connection is broken, which will soon be noticed. The next
 		// flush tries again.
 		c.problem = err
-		c.notBefore = l.client.mono().Now().Add(l.client.cfg.BackoffMin)
+		c.notBefore = l.cluster.mono().Now().Add(l.cluster.cfg.BackoffMin)
 		l.wakeAtLocked(c.notBefore)
 		return false
 	}
@@ -287,11 +287,11 @@ func (l *link) wakeAtLocked(t time.Time) {
 	if l.retryTimer != nil {
 		l.retryTimer.Stop()
 	}
-	l.retryTimer = l.client.mono().AfterFunc(max(t.Sub(l.client.mono().Now()), 0), func() {
+	l.retryTimer = l.cluster.mono().AfterFunc(max(t.Sub(l.cluster.mono().Now()), 0), func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.retryAt = time.Time{}
-		l.flushLocked(l.client.mono().Now())
+		l.flushLocked(l.cluster.mono().Now())
 	})
 }
 

@@ -79,10 +79,10 @@ func (l *link) again(c *call, p *lockstepv1.Problem, why error, uncertain bool) 
 	if c.settled {
 		return
 	}
-	now := l.client.mono().Now()
+	now := l.cluster.mono().Now()
 	c.problem, c.heard = why, false
 	c.uncertain = c.uncertain || uncertain
-	c.notBefore = now.Add(max(l.client.backoffFor(c.tries), time.Duration(p.GetRetryAfterNs())))
+	c.notBefore = now.Add(max(l.cluster.backoffFor(c.tries), time.Duration(p.GetRetryAfterNs())))
 	if _, probes := c.handler.(*breakerProbe); !probes || c.tries < maxProbeTries {
 		c.tries++
 	}

@@ -20,12 +20,14 @@ func (p page[T]) GetInfo() *lockstepv1.ReadInfo { return p.read }
 // listByPath is like paged, but merges the pages of all clusters that have paths at or below prefix.
 func listByPath[T pathItem, U any](
 	ctx context.Context, source gathering[page[T]], convert func(origin, T) U,
-	fetch func(ctx context.Context, one *Cluster, last T) (page[T], error),
+	fetch func(ctx context.Context, cluster *Cluster, last T) (page[T], error),
 ) *List[U] {
 	l := new(List[U])
 	l.items = func(yield func(U, error) bool) {
 		m := &mergedPages[T]{source: source}
-		m.source.fetch = func(ctx context.Context, one *Cluster, _ bool) (page[T], error) { return fetch(ctx, one, m.last) }
+		m.source.fetch = func(ctx context.Context, cluster *Cluster, _ bool) (page[T], error) {
+			return fetch(ctx, cluster, m.last)
+		}
 		err := m.begin(ctx)
 		for err == nil {
 			i := backend.FirstOf(m.unread, func(a, b T) int { return strings.Compare(a.GetPath(), b.GetPath()) })

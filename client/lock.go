@@ -157,7 +157,7 @@ func (g *Grant) State() GrantState {
 	info := &g.held.info
 	st := GrantState{Mode: info.Mode, Token: info.Token, Floor: info.Floor, Permits: info.Permits}
 	if g.release == nil {
-		now := s.client.now()
+		now := s.cluster.now()
 		st.HeldUntil = until(now, g.held.remainingLocked(now))
 		if _, watched := s.grants.watched[g.held]; watched && !st.HeldUntil.IsZero() && st.HeldUntil.Before(s.alarmAt) {
 			s.armLocked(now) // a suspension has made the alarm late, and the context must not outlive this answer
@@ -196,7 +196,7 @@ func (g *Grant) Context() context.Context {
 		cancel(errReleased)
 		return ctx
 	}
-	return g.held.contextLocked(s.client.now())
+	return g.held.contextLocked(s.cluster.now())
 }
 
 // String describes the grant for logs.

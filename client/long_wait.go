@@ -9,7 +9,7 @@ import (
 // reportWait logs who is in the way of a request that has waited for Config.LongWait. A client reports one request at a time, and
 // skips those that become due meanwhile.
 func (a *acquire) reportWait(ctx context.Context) {
-	c := a.session.client
+	c := a.session.cluster
 	if !c.reporting.CompareAndSwap(false, true) {
 		return
 	}

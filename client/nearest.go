@@ -36,7 +36,7 @@ func (l *link) measureIfDue(n *conn, now time.Time) {
 	l.mu.Lock()
 	due := now.After(l.measureAt)
 	if due {
-		l.measureAt = now.Add(measureInterval/2 + time.Duration(l.client.rng.draw(int64(measureInterval))))
+		l.measureAt = now.Add(measureInterval/2 + time.Duration(l.cluster.rng.draw(int64(measureInterval))))
 	}
 	l.mu.Unlock()
 	if due {
@@ -50,7 +50,7 @@ func (l *link) connectNearest(ctx context.Context, avoid, current string) (*conn
 	if len(found) == 0 {
 		return nil, &roundError{errs: errs}
 	}
-	l.client.rng.shuffle(len(found), func(i, j int) { found[i], found[j] = found[j], found[i] })
+	l.cluster.rng.shuffle(len(found), func(i, j int) { found[i], found[j] = found[j], found[i] })
 	best := nearestOf(slices.Clone(found), current)
 	for _, s := range found {
 		if s.conn != best {
@@ -81,12 +81,12 @@ func nearestOf(found []measuredNode, current string) *conn {
 // measureNodes measures all candidates at once, and those that their answers name. It gives up on the rest once they are much slower than
 // a node that knows a leader.
 func (l *link) measureNodes(ctx context.Context, avoid string) (found []measuredNode, errs []error) {
-	ctx, cancel := l.client.withTimeout(ctx, 2*l.client.cfg.DialTimeout)
+	ctx, cancel := l.cluster.withTimeout(ctx, 2*l.cluster.cfg.DialTimeout)
 	defer cancel()
 	results, dialled := make(chan measuredNode), map[string]bool{}
 	var enough <-chan time.Time
 	for {
-		for _, address := range l.client.candidates(avoid) {
+		for _, address := range l.cluster.candidates(avoid) {
 			if !dialled[address] {
 				dialled[address] = true
 				go func() { results <- l.measure(ctx, address) }()
@@ -105,7 +105,7 @@ func (l *link) measureNodes(ctx context.Context, avoid string) (found []measured
 			}
 			found = append(found, s)
 			if enough == nil && s.informed() {
-				enough = l.client.mono().After(hedgeDelay + 2*measurePings*s.roundTrip)
+				enough = l.cluster.mono().After(hedgeDelay + 2*measurePings*s.roundTrip)
 			}
 		}
 	}
@@ -120,9 +120,9 @@ func (l *link) measure(ctx context.Context, address string) measuredNode {
 	stop := context.AfterFunc(ctx, func() { n.close(context.Cause(ctx)) })
 	shortest := n.detector.roundTrip
 	for i := 0; i < measurePings && err == nil; i++ {
-		sent := l.client.mono().Now()
+		sent := l.cluster.mono().Now()
 		err = n.pingUnused()
-		shortest = min(shortest, l.client.mono().Since(sent))
+		shortest = min(shortest, l.cluster.mono().Since(sent))
 	}
 	if !stop() {
 		err = context.Cause(ctx)

@@ -32,12 +32,12 @@ func withoutDetachedGrants(ctx context.Context) context.Context {
 
 // refuseAcross refuses a wait without a limit under a grant of another cluster. Neither cluster could see a deadlock.
 func (l *Lock) refuseAcross(ctx context.Context, o *lockOptions) error {
-	c := l.session.client
+	c := l.session.cluster
 	if _, limited := ctx.Deadline(); limited || o.wait != noLimit || c.standalone {
 		return nil
 	}
 	for _, g := range outerGrants(ctx) {
-		other := g.session.client
+		other := g.session.cluster
 		if other == c || !c.sameClient(other) || g.over() {
 			continue
 		}
@@ -63,7 +63,7 @@ func (l *Lock) refuseNested(ctx context.Context, o *lockOptions) error {
 	permits := uint64(l.options.permits)
 	for i, g := range outers {
 		reentered := slices.ContainsFunc(outers[:i], func(before *Grant) bool { return before.held == g.held })
-		if reentered || g.session.client != l.session.client || l.sharesOwner(g) {
+		if reentered || g.session.cluster != l.session.cluster || l.sharesOwner(g) {
 			continue
 		}
 		outer := g.State()
@@ -101,7 +101,7 @@ func (l *Lock) sharesOwner(g *Grant) bool {
 // inHierarchy asks the service whether locks cover those below them in the lock's namespace. The answer stays true while a
 // lock of the namespace is held. Without an answer the result is false, and the request is sent as usual.
 func (l *Lock) inHierarchy(ctx context.Context) bool {
-	rules, err := l.session.client.ListRules(ctx, l.path).Collect()
+	rules, err := l.session.cluster.ListRules(ctx, l.path).Collect()
 	return err == nil && len(rules) == 1 && rules[0].Hierarchy
 }
 

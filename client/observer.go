@@ -17,26 +17,26 @@ func (c *Cluster) stamp() time.Duration {
 
 // observeRequestLocked reports a request that is about to be sent on n.
 func (l *link) observeRequestLocked(c *call, n *conn) {
-	o := l.client.deps.Observer
+	o := l.cluster.deps.Observer
 	if o == nil {
 		return
 	}
 	if c.name == 0 {
-		c.name = l.client.lastCall.Add(1)
+		c.name = l.cluster.lastCall.Add(1)
 	}
 	o.Request(traffic.Sending{Call: c.name, Attempt: c.attempts + 1, Node: n.node(), Frame: &c.frame})
 }
 
 // observeAnswer reports an answer that arrived on n.
 func (l *link) observeAnswer(c *call, n *conn, f *lockstepv1.NodeFrame) {
-	if o := l.client.deps.Observer; o != nil {
+	if o := l.cluster.deps.Observer; o != nil {
 		o.Answer(traffic.Sending{Call: c.name, Attempt: c.attempts, Node: n.node(), Frame: &c.frame}, f)
 	}
 }
 
 // observeAcknowledged reports an acknowledgement of a message sent at the observer's time sent.
 func (s *Session) observeAcknowledged(what traffic.Acknowledged, sent time.Duration, behind bool) {
-	if o := s.client.deps.Observer; o != nil {
+	if o := s.cluster.deps.Observer; o != nil {
 		o.Acknowledged(traffic.Acknowledgement{
 			Session: uint64(s.id), What: what, Sent: sent,
 			TTL: s.lifetime.ttl, Grace: s.lifetime.grace, Behind: behind,
@@ -46,7 +46,7 @@ func (s *Session) observeAcknowledged(what traffic.Acknowledged, sent time.Durat
 
 // observeChangeLocked reports the session's state.
 func (s *Session) observeChangeLocked() {
-	if o := s.client.deps.Observer; o != nil {
+	if o := s.cluster.deps.Observer; o != nil {
 		o.SessionChanged(traffic.SessionChange{
 			Session: uint64(s.id), State: uint8(s.state), TTL: s.lifetime.ttl, Grace: s.lifetime.grace, Cause: s.cause,
 		})
@@ -56,7 +56,7 @@ func (s *Session) observeChangeLocked() {
 func init() {
 	traffic.CredentialOf = func(session any) traffic.Credential {
 		s := session.(*Session)
-		return traffic.Credential{Session: uint64(s.id), Secret: s.secret, Cluster: string(s.client.origin())}
+		return traffic.Credential{Session: uint64(s.id), Secret: s.secret, Cluster: string(s.cluster.origin())}
 	}
 	traffic.Abandon = func(session any) {
 		session.(*Session).over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})

@@ -83,7 +83,7 @@ func (o sessionOptions) check() error {
 }
 
 func (c *Cluster) newOpening(secret []byte) *opening {
-	s := &Session{client: c, link: c.leastLoadedLink(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
+	s := &Session{cluster: c, link: c.leastLoadedLink(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
 	s.feed.session = s
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	o := &opening{query: newQuery("open session", ""), opens: s}
@@ -101,7 +101,7 @@ func (o *opening) init(f *lockstepv1.NodeFrame) error {
 	}
 	s := o.opens
 	s.id = SessionID(opened.GetSession())
-	s.epoch = s.client.servingEpoch()
+	s.epoch = s.cluster.servingEpoch()
 	s.lifetime.ttl, s.lifetime.grace = time.Duration(opened.GetTtlNs()), time.Duration(opened.GetGraceNs())
 	s.interval = heartbeatInterval(s.lifetime.ttl, s.lifetime.grace)
 	s.feed.seen = position(opened.GetPosition())
@@ -184,5 +184,5 @@ func (l *link) register(s *Session, via *conn) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refreshLocked(s.client.now())
+	s.refreshLocked(s.cluster.now())
 }

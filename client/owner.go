@@ -23,14 +23,14 @@ type ownerSlot struct {
 }
 
 func (s *Session) newOwnerSlot(o *lockOptions) *ownerSlot {
-	if last := s.client.lastOwner.Load(); uint64(o.owner) > last {
+	if last := s.cluster.lastOwner.Load(); uint64(o.owner) > last {
 		o.wrong = fmt.Sprintf("the owner is %d: choose a number from 1 to %d, or one that this client has assigned",
 			o.owner, firstAutomaticOwner-1)
 	}
 	if o.owner != 0 {
 		return &ownerSlot{owner: o.owner, shared: true}
 	}
-	return &ownerSlot{owner: s.client.newOwner()}
+	return &ownerSlot{owner: s.cluster.newOwner()}
 }
 
 // take returns the owner for a request. The caller must call settle with the outcome.
@@ -41,7 +41,7 @@ func (l *ownerSlot) take(s *Session) OwnerID {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.asking || l.holds != nil && !l.holds.over() {
-		return s.client.newOwner()
+		return s.cluster.newOwner()
 	}
 	l.asking, l.holds = true, nil
 	return l.owner

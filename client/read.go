@@ -106,9 +106,9 @@ func readAtOwner[A any](
 	if path == "" {
 		t = from
 	}
-	err = route(ctx, t, routed{op: op, path: path}, func(ctx context.Context, one *Cluster, _ time.Duration) (err error) {
-		from = one
-		answer, err = readOwn(ctx, one, op, path, o, frame, get)
+	err = route(ctx, t, routed{op: op, path: path}, func(ctx context.Context, cluster *Cluster, _ time.Duration) (err error) {
+		from = cluster
+		answer, err = readOwn(ctx, cluster, op, path, o, frame, get)
 		return err
 	})
 	return answer, from, err
@@ -221,10 +221,10 @@ func (c *Cluster) ListLocks(ctx context.Context, prefix string, opts ...ReadOpti
 func listLocks(ctx context.Context, t Target, prefix string, opts []ReadOption) *List[LockInfo] {
 	options := readOptionsOf(opts)
 	source := gathering[page[*lockstepv1.Lock]]{target: t, op: "list locks", prefix: prefix, options: options}
-	fetch := func(ctx context.Context, one *Cluster, last *lockstepv1.Lock) (page[*lockstepv1.Lock], error) {
+	fetch := func(ctx context.Context, cluster *Cluster, last *lockstepv1.Lock) (page[*lockstepv1.Lock], error) {
 		m := &lockstepv1.ListLocks{Prefix: prefix, Consistency: options.consistency(), Limit: options.page, After: last.GetPath()}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}
-		l, err := readOwn(ctx, one, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
+		l, err := readOwn(ctx, cluster, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
 		return page[*lockstepv1.Lock]{items: l.GetLocks(), read: l.GetInfo(), more: l.GetMore()}, err
 	}
 	return listByPath(ctx, source, origin.lockInfo, fetch)
@@ -258,12 +258,12 @@ func (c *Cluster) ListWaiters(ctx context.Context, prefix string, opts ...ReadOp
 func listWaiters(ctx context.Context, t Target, prefix string, opts []ReadOption) *List[WaiterInfo] {
 	options := readOptionsOf(opts)
 	source := gathering[page[*lockstepv1.Waiter]]{target: t, op: "list waiters", prefix: prefix, options: options}
-	fetch := func(ctx context.Context, one *Cluster, last *lockstepv1.Waiter) (page[*lockstepv1.Waiter], error) {
+	fetch := func(ctx context.Context, cluster *Cluster, last *lockstepv1.Waiter) (page[*lockstepv1.Waiter], error) {
 		m := &lockstepv1.ListWaiters{
 			Prefix: prefix, Consistency: options.consistency(), Limit: options.page, AfterPath: last.GetPath(), AfterWaiter: last.GetWaiter(),
 		}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: m}}
-		l, err := readOwn(ctx, one, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetWaiterList)
+		l, err := readOwn(ctx, cluster, source.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetWaiterList)
 		return page[*lockstepv1.Waiter]{items: l.GetWaiters(), read: l.GetInfo(), more: l.GetMore()}, err
 	}
 	return listByPath(ctx, source, origin.waiterInfo, fetch)

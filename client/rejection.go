@@ -30,7 +30,7 @@ func (l *link) noteRoundLocked(why error) {
 	l.rejected = nil
 	if errors.As(why, &all) {
 		if majority, refusal := all.refusal(); majority {
-			now := l.client.mono().Now()
+			now := l.cluster.mono().Now()
 			if l.rejectedSince.IsZero() {
 				l.rejectedSince = now
 			}

@@ -128,8 +128,8 @@ func (r *request) issueLocked() {
 	}
 	sequence, ok := s.window.take()
 	if !ok {
-		if timeout := s.client.cfg.RequestTimeout; timeout > 0 {
-			r.deadline = s.client.mono().Now().Add(timeout)
+		if timeout := s.cluster.cfg.RequestTimeout; timeout > 0 {
+			r.deadline = s.cluster.mono().Now().Add(timeout)
 		}
 		probe.Reached(probe.ClientWindowFull)
 		s.window.backlog = append(s.window.backlog, r)
@@ -150,7 +150,7 @@ func (r *request) reissueLocked(after time.Duration) {
 	s.window.finish(r.sequence)
 	r.sequence, r.decided = 0, false
 	s.link.renew(&r.call)
-	s.client.mono().AfterFunc(max(after, s.client.cfg.BackoffMin), func() {
+	s.cluster.mono().AfterFunc(max(after, s.cluster.cfg.BackoffMin), func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		switch over := s.closedLocked(r.op, r.path); {

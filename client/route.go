@@ -46,9 +46,9 @@ type Target interface {
 	// owner returns the cluster that gets the next attempt for a path.
 	owner(path string) (*Cluster, error)
 	// attempt calls try, which sends a request to a cluster.
-	attempt(ctx context.Context, one *Cluster, q routed, try func(context.Context) error) error
+	attempt(ctx context.Context, cluster *Cluster, q routed, try func(context.Context) error) error
 	// follow reports whether an attempt failed because of a move, and should be retried.
-	follow(ctx context.Context, one *Cluster, path string, err error) bool
+	follow(ctx context.Context, cluster *Cluster, path string, err error) bool
 }
 
 var (
@@ -73,49 +73,49 @@ func (c *Cluster) follow(_ context.Context, _ *Cluster, _ string, err error) boo
 func (c *Client) homeCluster() *Cluster { return c.home }
 
 func (c *Client) owner(path string) (*Cluster, error) {
-	return c.router.client(c.router.routes().Find(path).Cluster)
+	return c.router.cluster(c.router.routes().Find(path).Cluster)
 }
 
 // route calls try with the path's owner and the remaining wait, until a cluster decides the request.
-func route(ctx context.Context, t Target, q routed, try func(ctx context.Context, one *Cluster, wait time.Duration) error) error {
+func route(ctx context.Context, t Target, q routed, try func(ctx context.Context, cluster *Cluster, wait time.Duration) error) error {
 	home := t.homeCluster()
 	q.began = home.mono().Now()
 	var last *Error
 	for wait := q.wait; ; wait = q.remaining(home) {
-		one, err := t.owner(q.path)
+		cluster, err := t.owner(q.path)
 		if err != nil {
 			return withOp(q.op, q.path, err)
 		}
-		err = t.attempt(ctx, one, q, func(ctx context.Context) error { return try(ctx, one, wait) })
+		err = t.attempt(ctx, cluster, q, func(ctx context.Context) error { return try(ctx, cluster, wait) })
 		cutShort := ctx.Err() != nil && errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrOutcomeUnknown)
 		if cutShort && last != nil && last.Reason == ReasonMoving {
 			return q.unserved(ctx, last) // the time went into the earlier attempts
 		}
-		if !t.follow(ctx, one, q.path, err) {
-			return one.blame(err)
+		if !t.follow(ctx, cluster, q.path, err) {
+			return cluster.blame(err)
 		}
-		last, _ = errors.AsType[*Error](one.blame(err))
-		if err := q.pause(ctx, home, one.blame(err)); err != nil {
+		last, _ = errors.AsType[*Error](cluster.blame(err))
+		if err := q.pause(ctx, home, cluster.blame(err)); err != nil {
 			return err
 		}
 	}
 }
 
 // attempt calls try. It returns errRerouted if the cluster is silent, and the path turns out to be elsewhere.
-func (c *Client) attempt(ctx context.Context, one *Cluster, q routed, try func(context.Context) error) error {
+func (c *Client) attempt(ctx context.Context, cluster *Cluster, q routed, try func(context.Context) error) error {
 	if !c.router.active() {
 		return try(ctx)
 	}
 	r, path := c.router, q.path
 	interruptible, cancel := context.WithCancel(withoutDetachedGrants(ctx))
 	defer cancel()
-	defer r.track(&pendingRequest{at: one, needed: func() bool { return r.leadsTo(one, path) }, interrupt: cancel})()
+	defer r.track(&pendingRequest{at: cluster, needed: func() bool { return r.leadsTo(cluster, path) }, interrupt: cancel})()
 	var err error
 	switch {
 	case !q.stays:
 		err = try(interruptible)
-	case !one.connected():
-		err = one.awaitConnection(interruptible, q)
+	case !cluster.connected():
+		err = cluster.awaitConnection(interruptible, q)
 	}
 	if q.stays && err == nil {
 		return try(ctx)
@@ -138,23 +138,23 @@ func (c *Cluster) awaitConnection(ctx context.Context, q routed) error {
 }
 
 // follow reports whether an attempt has failed because of the routes and can be repeated. If so, it brings the table up to date.
-func (c *Client) follow(ctx context.Context, one *Cluster, path string, err error) bool {
+func (c *Client) follow(ctx context.Context, cluster *Cluster, path string, err error) bool {
 	refusal, is := errors.AsType[*Error](err)
 	switch r := c.router; {
 	case !is:
 		return false
 	case refusal.Reason == ReasonMoving:
 		if refusal.Limit == unconfirmed {
-			r.suspect(one)
+			r.suspect(cluster)
 		}
 		return true
 	case refusal.Reason == ReasonMoved:
-		outdated := func() bool { return r.leadsTo(one, path) }
+		outdated := func() bool { return r.leadsTo(cluster, path) }
 		if outdated() {
-			r.reloadTable(ctx, one, outdated)
+			r.reloadTable(ctx, cluster, outdated)
 		}
 		if outdated() {
-			r.suspect(one)
+			r.suspect(cluster)
 		}
 		return true
 	}
@@ -230,13 +230,13 @@ func (c *Cluster) blame(err error) error {
 
 // route sends a request of an explicit session, which cannot follow its path.
 func (s *Session) route(ctx context.Context, q routed, try func(wait time.Duration) error) error {
-	err := route(ctx, s.client, q, func(_ context.Context, _ *Cluster, wait time.Duration) error { return try(wait) })
+	err := route(ctx, s.cluster, q, func(_ context.Context, _ *Cluster, wait time.Duration) error { return try(wait) })
 	e, is := errors.AsType[*Error](err)
-	if !is || e.Reason != ReasonMoved || s.client.standalone {
+	if !is || e.Reason != ReasonMoved || s.cluster.standalone {
 		return err
 	}
 	advised := *e
 	advised.Detail = fmt.Sprintf("cluster %s owns it, and this session belongs to %s: "+
-		"open a session on the cluster that Client.For returns, or use Client.Do, which follows moves", e.Limit, s.client.Name())
+		"open a session on the cluster that Client.For returns, or use Client.Do, which follows moves", e.Limit, s.cluster.Name())
 	return &advised
 }

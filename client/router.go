@@ -74,13 +74,13 @@ func (r *router) active() bool {
 }
 
 // leadsTo reports whether the table sends any path at or below a prefix to a cluster.
-func (r *router) leadsTo(one *Cluster, prefix string) bool {
+func (r *router) leadsTo(cluster *Cluster, prefix string) bool {
 	all := r.routes()
-	return len(all) == 0 || len(all.Below(prefix).OwnedBy(one.Name())) > 0
+	return len(all) == 0 || len(all.Below(prefix).OwnedBy(cluster.Name())) > 0
 }
 
-// client returns a cluster, which connects in the background on first use. The empty name stands for the home cluster.
-func (r *router) client(name string) (*Cluster, error) {
+// cluster returns a cluster, which connects in the background on first use. The empty name stands for the home cluster.
+func (r *router) cluster(name string) (*Cluster, error) {
 	if name == "" || name == r.home.Name() {
 		return r.home, nil
 	}
@@ -116,17 +116,17 @@ func errUnknownCluster(name string) error {
 	return &Error{Err: ErrInvalid, Reason: ReasonWrongCluster, Detail: fmt.Sprintf("this client knows no cluster %q", name)}
 }
 
-// clients returns the named clusters, or the home cluster if there are no names.
-func (r *router) clients(names []string) (all []*Cluster, err error) {
+// clustersNamed returns the named clusters, or the home cluster if there are no names.
+func (r *router) clustersNamed(names []string) (all []*Cluster, err error) {
 	if len(names) == 0 {
 		return []*Cluster{r.home}, nil
 	}
 	for _, name := range names {
-		one, err := r.client(name)
+		cluster, err := r.cluster(name)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, one)
+		all = append(all, cluster)
 	}
 	return all, nil
 }
@@ -159,10 +159,10 @@ func (r *router) learn(table *routes.Table, prefer bool) {
 	r.table.Store(&next)
 	r.home.federated.Store(true)
 	for _, entry := range next.Clusters {
-		if one := r.inUseLocked(entry.Name); one != nil {
-			one.mu.Lock()
-			one.listed = entry.Addresses
-			one.mu.Unlock()
+		if cluster := r.inUseLocked(entry.Name); cluster != nil {
+			cluster.mu.Lock()
+			cluster.listed = entry.Addresses
+			cluster.mu.Unlock()
 		}
 	}
 }

@@ -57,65 +57,65 @@ func (r *router) track(p *pendingRequest) (done func()) {
 }
 
 // sweep is called periodically for each cluster in use.
-func (r *router) sweep(one *Cluster, silent bool) {
+func (r *router) sweep(cluster *Cluster, silent bool) {
 	if !r.active() {
 		return
 	}
-	needed := silent && one.awaitsCluster()
+	needed := silent && cluster.awaitsCluster()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	one.health.wanted = one.health.wanted || needed
-	switch h := &one.health; {
+	cluster.health.wanted = cluster.health.wanted || needed
+	switch h := &cluster.health; {
 	case !silent:
 		h.silentSince, h.refreshes = time.Time{}, 0
 		h.wanted = false
 		if r.lacksTable() { // it must be at hand when the home cluster fails
-			r.beginRefreshLocked(one, func() { r.reloadTable(one.ctx, one, r.lacksTable) })
+			r.beginRefreshLocked(cluster, func() { r.reloadTable(cluster.ctx, cluster, r.lacksTable) })
 		}
 	case h.silentSince.IsZero():
-		h.silentSince = one.mono().Now()
-	case one.mono().Since(h.silentSince) >= suspectAfter:
-		r.suspectLocked(one)
+		h.silentSince = cluster.mono().Now()
+	case cluster.mono().Since(h.silentSince) >= suspectAfter:
+		r.suspectLocked(cluster)
 	}
 }
 
 // suspect looks for a way around a cluster that answers, but neither serves a path nor knows who does.
-func (r *router) suspect(one *Cluster) {
+func (r *router) suspect(cluster *Cluster) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.beginRefreshLocked(one, func() { r.refreshRoutes(one) })
+	r.beginRefreshLocked(cluster, func() { r.refreshRoutes(cluster) })
 }
 
 // suspectLocked interrupts the requests that need not wait for a silent cluster, and asks for news on behalf of the rest.
-func (r *router) suspectLocked(one *Cluster) {
+func (r *router) suspectLocked(cluster *Cluster) {
 	for e := r.pending.Front(); e != nil; e = e.Next() {
 		switch p := e.Value.(*pendingRequest); {
-		case p.at != one:
+		case p.at != cluster:
 		case p.needed():
-			one.health.wanted = true
+			cluster.health.wanted = true
 		default:
 			p.interrupt()
 		}
 	}
-	switch name := one.Name(); {
-	case r.isRemoved(one) && r.others[name] == one && !r.closed:
+	switch name := cluster.Name(); {
+	case r.isRemoved(cluster) && r.others[name] == cluster && !r.closed:
 		delete(r.others, name)
-		r.goLocked(one.close)
-	case one.health.wanted || r.table.Load() == nil:
-		r.beginRefreshLocked(one, func() { r.refreshRoutes(one) })
+		r.goLocked(cluster.close)
+	case cluster.health.wanted || r.table.Load() == nil:
+		r.beginRefreshLocked(cluster, func() { r.refreshRoutes(cluster) })
 	}
 }
 
 // isRemoved reports whether a cluster has left the federation, and no route leads to it.
-func (r *router) isRemoved(one *Cluster) bool {
-	entry, _ := r.clusters().Find(one.Name())
-	return entry.State() == routes.Removed && !r.leadsTo(one, routes.Root)
+func (r *router) isRemoved(cluster *Cluster) bool {
+	entry, _ := r.clusters().Find(cluster.Name())
+	return entry.State() == routes.Removed && !r.leadsTo(cluster, routes.Root)
 }
 
 // beginRefreshLocked runs refresh in the background, unless it is too early for another one.
-func (r *router) beginRefreshLocked(one *Cluster, refresh func()) {
-	h := &one.health
-	if h.refreshing || one.mono().Now().Before(h.refreshAt) {
+func (r *router) beginRefreshLocked(cluster *Cluster, refresh func()) {
+	h := &cluster.health
+	if h.refreshing || cluster.mono().Now().Before(h.refreshAt) {
 		return
 	}
 	h.refreshing, h.wanted = true, false
@@ -123,7 +123,7 @@ func (r *router) beginRefreshLocked(one *Cluster, refresh func()) {
 		refresh()
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		h.refreshAt = one.mono().Now().Add(minRefreshPause + pause(h.refreshes, minRefreshPause, maxRefreshPause, one.rng.draw))
+		h.refreshAt = cluster.mono().Now().Add(minRefreshPause + pause(h.refreshes, minRefreshPause, maxRefreshPause, cluster.rng.draw))
 		h.refreshing = false
 		h.refreshes++
 	})
@@ -167,15 +167,15 @@ func supersedes(next, old routes.Routes, cluster string) (later bool) {
 // tableOf returns the table of a cluster, or nil if there is none to be had.
 func (r *router) tableOf(name string) *routes.Table {
 	r.mu.Lock()
-	one := r.inUseLocked(name)
+	cluster := r.inUseLocked(name)
 	r.mu.Unlock()
 	ctx, cancel := r.home.withTimeout(r.home.ctx, r.home.cfg.DialTimeout)
 	defer cancel()
-	if one == nil || !one.connected() { // its client may be refusing it, too
+	if cluster == nil || !cluster.connected() { // its client may be refusing it, too
 		table, _ := r.visit(ctx, name)
 		return table
 	}
-	table, _ := one.readTable(ctx)
+	table, _ := cluster.readTable(ctx)
 	return table
 }
 
@@ -193,31 +193,31 @@ func (r *router) visit(ctx context.Context, name string) (*routes.Table, *Cluste
 }
 
 // noteEpoch records that the client of a cluster accepts the nodes that have sent this table.
-func (r *router) noteEpoch(one *Cluster, table *routes.Table) {
+func (r *router) noteEpoch(cluster *Cluster, table *routes.Table) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	one.health.epoch = max(one.health.epoch, table.Self().Epoch)
+	cluster.health.epoch = max(cluster.health.epoch, table.Self().Epoch)
 }
 
 // followEpoch lets a client accept a cluster that was formed again with empty disks. Its nodes alone cannot prove that they are not
 // strangers of the same name, so they must have the epoch that the federation knows.
-func (r *router) followEpoch(one *Cluster) {
-	entry, _ := r.clusters().Find(one.Name())
+func (r *router) followEpoch(cluster *Cluster) {
+	entry, _ := r.clusters().Find(cluster.Name())
 	r.mu.Lock()
-	known := entry.Epoch <= one.health.epoch
+	known := entry.Epoch <= cluster.health.epoch
 	r.mu.Unlock()
-	if known || one.connected() {
+	if known || cluster.connected() {
 		return
 	}
-	ctx, cancel := one.withTimeout(r.home.ctx, one.cfg.DialTimeout)
+	ctx, cancel := cluster.withTimeout(r.home.ctx, cluster.cfg.DialTimeout)
 	defer cancel()
 	table, visitor := r.visit(ctx, entry.Name)
 	if table == nil || table.Federation != r.table.Load().Federation || table.Self().Epoch != entry.Epoch {
 		return
 	}
 	if id := visitor.hello().GetClusterId(); id != "" {
-		one.replaceCluster(id, visitor.Epoch())
-		r.noteEpoch(one, table)
+		cluster.replaceCluster(id, visitor.Epoch())
+		r.noteEpoch(cluster, table)
 	}
 }
 

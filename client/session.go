@@ -14,11 +14,11 @@ import (
 
 // Session holds locks for as long as its background heartbeats reach the service. It is safe for concurrent use.
 type Session struct {
-	client *Cluster
-	link   *link
-	id     SessionID
-	epoch  uint64
-	secret []byte
+	cluster *Cluster
+	link    *link
+	id      SessionID
+	epoch   uint64
+	secret  []byte
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -77,7 +77,7 @@ func (s *Session) Grace() time.Duration { return s.lifetime.grace }
 func (s *Session) State() State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refreshLocked(s.client.now())
+	s.refreshLocked(s.cluster.now())
 	return s.state
 }
 
@@ -87,7 +87,7 @@ func (s *Session) State() State {
 func (s *Session) ValidUntil() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := s.client.now()
+	now := s.cluster.now()
 	if s.cause != nil || s.ending {
 		return time.Time{}
 	}
@@ -111,7 +111,7 @@ func (s *Session) Events() <-chan SessionEvent {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	events := make(chan SessionEvent, MaxSessionEvents)
-	events <- SessionEvent{State: s.state, At: s.client.mono().Now(), Cause: s.cause}
+	events <- SessionEvent{State: s.state, At: s.cluster.mono().Now(), Cause: s.cause}
 	if s.state == StateExpired {
 		close(events)
 		return events
@@ -229,10 +229,10 @@ func (s *Session) armLocked(now validity.Reading) {
 		s.alarm.Stop()
 	}
 	s.alarmAt = at
-	s.alarm = s.client.mono().AfterFunc(next, func() {
+	s.alarm = s.cluster.mono().AfterFunc(next, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.refreshLocked(s.client.now())
+		s.refreshLocked(s.cluster.now())
 	})
 }
 
@@ -244,7 +244,7 @@ func (s *Session) sweep(now time.Time, rejected error) (maxSilence time.Duration
 		s.mu.Unlock()
 		return 0
 	}
-	s.refreshLocked(s.client.now())
+	s.refreshLocked(s.cluster.now())
 	switch {
 	case s.window.asksForLock():
 		maxSilence = waitingPingAfter
@@ -297,7 +297,7 @@ func (s *Session) endLocked(why *Error) {
 	if s.alarm != nil {
 		s.alarm.Stop()
 	}
-	s.enterLocked(StateExpired, s.client.mono().Now())
+	s.enterLocked(StateExpired, s.cluster.mono().Now())
 	s.cancel(why)
 	s.wakeLocked()
 	for _, c := range s.link.forget(s) {

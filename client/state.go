@@ -40,8 +40,8 @@ func (q *fetch) answered(_ *call, answer *lockstepv1.NodeFrame, err error) {
 	case sessionOver(answer.GetRefusal()):
 		s.endLocked(refused("session", "", answer.GetRefusal()))
 	case state == nil:
-		s.client.log.Error("a session's state could not be fetched", "session", s.id, "why", err)
-		s.client.mono().AfterFunc(s.client.cfg.BackoffMax, q.repeat)
+		s.cluster.log.Error("a session's state could not be fetched", "session", s.id, "why", err)
+		s.cluster.mono().AfterFunc(s.cluster.cfg.BackoffMax, q.repeat)
 	case state.GetSession().GetState() == lockstepv1.SessionStateKind_SESSION_STATE_KIND_EXPIRED:
 		s.endLocked(s.endedErrorLocked())
 	default:
@@ -49,7 +49,7 @@ func (q *fetch) answered(_ *call, answer *lockstepv1.NodeFrame, err error) {
 		s.feed.adoptGrantsLocked(state, q.first)
 		s.feed.settleRequestsLocked(state, q.via)
 		s.catchUpLocked()
-		s.refreshLocked(s.client.now())
+		s.refreshLocked(s.cluster.now())
 	}
 }
 

@@ -133,7 +133,7 @@ func (h *watchHub) resumeLocked(t *topic) {
 
 // retryLocked calls resumeLocked after a pause.
 func (h *watchHub) retryLocked(t *topic) {
-	c := h.link.client
+	c := h.link.cluster
 	c.mono().AfterFunc(c.backoffFor(t.tries), func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
@@ -269,7 +269,7 @@ func (h *watchHub) endedLocked(s *subscription, end *lockstepv1.WatchEnded) {
 	case lockstepv1.WatchEnded_REASON_HISTORY_GONE:
 		probe.Reached(probe.ClientHistoryWasGone)
 		oldest := position(end.GetOldest())
-		h.link.client.origin().position(&oldest)
+		h.link.cluster.origin().position(&oldest)
 		for w := range s.watches {
 			if !w.knowsLocked(oldest) {
 				w.gone, w.listing = &CompactedError{Oldest: oldest}, true
@@ -277,7 +277,7 @@ func (h *watchHub) endedLocked(s *subscription, end *lockstepv1.WatchEnded) {
 		}
 	case lockstepv1.WatchEnded_REASON_TOO_SLOW:
 	case lockstepv1.WatchEnded_REASON_MOVED:
-		h.link.client.federated.Store(true)
+		h.link.cluster.federated.Store(true)
 		fail(ErrInvalid, ReasonMoved)
 	case lockstepv1.WatchEnded_REASON_INVALID:
 		fail(ErrInvalid, "")

@@ -31,14 +31,14 @@ func (m sweepMode) interval() time.Duration {
 // while the node owes an answer, because the node may be dead.
 func (l *link) sweepLoop() {
 	mode := sweepIdle
-	timer := l.client.mono().NewTimer(mode.interval())
+	timer := l.cluster.mono().NewTimer(mode.interval())
 	defer timer.Stop()
 	for {
 		select {
 		case <-timer.Chan():
 			mode = l.sweep(mode)
 			if mode == sweepIdle {
-				timer.Reset(untilSweep(l.client.deps.Clocks.Wall()))
+				timer.Reset(untilSweep(l.cluster.deps.Clocks.Wall()))
 			} else {
 				timer.Reset(mode.interval())
 			}
@@ -50,7 +50,7 @@ func (l *link) sweepLoop() {
 
 // sweep checks all deadlines. last is the mode that the previous sweep returned.
 func (l *link) sweep(last sweepMode) sweepMode {
-	now := l.client.mono().Now()
+	now := l.cluster.mono().Now()
 	l.mu.Lock()
 	var late []*call
 	rejected := l.rejected
@@ -100,8 +100,8 @@ func (l *link) sweep(last sweepMode) sweepMode {
 		}
 	}
 	silent := n != nil && l.silent(n)
-	if !l.client.standalone && l.index == 0 {
-		l.client.reportHealth(stuck || silent)
+	if !l.cluster.standalone && l.index == 0 {
+		l.cluster.reportHealth(stuck || silent)
 	}
 	if n == nil {
 		return sweepIdle
@@ -129,14 +129,14 @@ func (l *link) sweep(last sweepMode) sweepMode {
 func (l *link) silent(n *conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	since := l.client.mono().Now().Add(-l.client.cfg.SilenceTimeout)
+	since := l.cluster.mono().Now().Add(-l.cluster.cfg.SilenceTimeout)
 	if n.heard.After(since) || n.beats == nil {
 		return false
 	}
 	if n.owesLocked() {
 		// The time counts from now, because the request may have just been sent.
 		if n.owedSince.IsZero() {
-			n.owedSince = l.client.mono().Now()
+			n.owedSince = l.cluster.mono().Now()
 		}
 		return n.owedSince.Before(since)
 	}
@@ -170,7 +170,7 @@ func (q *leaderQuery) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
 		q.link.seek(q.conn, searchGoal{informed: true})
 		return
 	}
-	q.link.client.noteLeader(leader)
+	q.link.cluster.noteLeader(leader)
 	q.link.followLeader(q.conn, leader)
 }
 

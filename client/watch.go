@@ -165,7 +165,7 @@ func (w *watch) take() (item watchItem, found bool) {
 
 func (w *watch) putLocked(item watchItem) {
 	if item.err == nil {
-		w.hub.link.client.origin().event(&item.event)
+		w.hub.link.cluster.origin().event(&item.event)
 	}
 	w.items = append(w.items, item)
 	select {
@@ -226,7 +226,7 @@ func (w *watch) listedLocked(listing Event) {
 		listing.Locks = append(listing.Locks, l.Clone())
 	}
 	if w.gone != nil {
-		w.hub.link.client.origin().event(&listing)
+		w.hub.link.cluster.origin().event(&listing)
 		w.putLocked(watchItem{err: w.gone.with(listing)})
 	} else {
 		w.putLocked(watchItem{event: listing})

@@ -50,7 +50,7 @@ func (h *watchHub) sendConfirmLocked() {
 		return
 	}
 	c.busy = true
-	c.last = watchProof{Number: c.last.Number + 1, Sent: h.link.client.now()}
+	c.last = watchProof{Number: c.last.Number + 1, Sent: h.link.cluster.now()}
 	h.conn.confirming.Store(true)
 	h.sendLocked(&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Confirm{Confirm: &lockstepv1.ConfirmWatches{}}})
 }
@@ -88,7 +88,7 @@ func (h *watchHub) confirmedLocked(m *lockstepv1.WatchConfirmed) {
 }
 
 func (h *watchHub) unconfirmedLocked(p *lockstepv1.Problem) {
-	c, failed := h.link.client, h.channel
+	c, failed := h.link.cluster, h.channel
 	c.mono().AfterFunc(max(c.backoffFor(min(h.confirms.tries, maxProbeTries)), time.Duration(p.GetRetryAfterNs())), func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()

@@ -57,7 +57,7 @@ func (h *watchHub) add(prefix string, o watchOptions) *watch {
 	w.expects, w.changed = o.expects, cmp.Or(o.changed, w.changed)
 	w.topic.watches[w] = struct{}{}
 	if o.confirm > 0 {
-		w.confirmTimer, w.confirmInterval = h.link.client.mono().NewTimer(0), o.confirm
+		w.confirmTimer, w.confirmInterval = h.link.cluster.mono().NewTimer(0), o.confirm
 	}
 	switch {
 	case o.wrong != "":
@@ -150,7 +150,7 @@ func (h *watchHub) openLocked() {
 	}
 	h.opening = true
 	n := h.conn
-	h.link.client.running.Go(func() {
+	h.link.cluster.running.Go(func() {
 		channel, err := n.open(transport.PurposeWatch)
 		if err != nil {
 			n.close(fmt.Errorf("watches on %s: %w", n.address, err))
@@ -182,7 +182,7 @@ func (h *watchHub) read(n *conn, ch *channel) error {
 	if h.refused(ch, welcome.GetProblem()) {
 		return nil
 	}
-	if err := h.link.client.noteWelcome(welcome); err != nil {
+	if err := h.link.cluster.noteWelcome(welcome); err != nil {
 		return err
 	}
 	for {

@@ -13,8 +13,8 @@ import (
 
 // mergedWatch joins the watches of one prefix in several clusters. Each lock belongs to one of them, so its events stay in order.
 type mergedWatch struct {
-	client *Cluster
-	parts  []*watchPart
+	cluster *Cluster
+	parts   []*watchPart
 	// changed is shared by all parts, and turn is the one to look at next.
 	changed chan struct{}
 	turn    int
@@ -49,17 +49,17 @@ type confirmRound struct {
 	numbers []uint64
 }
 
-func mergeWatches(clients []*Cluster, o watchOptions, start func(*Cluster, watchOptions) *watch) *mergedWatch {
-	m := &mergedWatch{client: clients[0], changed: make(chan struct{}, 1), confirmInterval: o.confirm}
+func mergeWatches(clusters []*Cluster, o watchOptions, start func(*Cluster, watchOptions) *watch) *mergedWatch {
+	m := &mergedWatch{cluster: clusters[0], changed: make(chan struct{}, 1), confirmInterval: o.confirm}
 	if o.listing {
 		m.listing = &Event{Kind: EventListing}
 	}
 	if o.confirm > 0 {
-		m.confirmTimer = m.client.mono().NewTimer(0)
+		m.confirmTimer = m.cluster.mono().NewTimer(0)
 	}
 	o.confirm, o.changed = 0, m.changed
-	for _, one := range clients {
-		m.parts = append(m.parts, &watchPart{watch: start(one, o)})
+	for _, cluster := range clusters {
+		m.parts = append(m.parts, &watchPart{watch: start(cluster, o)})
 	}
 	return m
 }
@@ -117,7 +117,7 @@ func (m *mergedWatch) handle(p *watchPart, item watchItem) {
 		p.proof = *item.proof
 		m.finishRounds()
 	default:
-		item.err = p.hub.link.client.blame(item.err)
+		item.err = p.hub.link.cluster.blame(item.err)
 		m.ready = append(m.ready, item)
 	}
 }
@@ -145,7 +145,7 @@ func (m *mergedWatch) confirm() uint64 {
 // confirmLocked keeps the oldest round, so that frequent requests cannot starve each other.
 func (m *mergedWatch) confirmLocked() uint64 {
 	m.asked++
-	round := confirmRound{proof: watchProof{Number: m.asked, Sent: m.client.now()}}
+	round := confirmRound{proof: watchProof{Number: m.asked, Sent: m.cluster.now()}}
 	for _, p := range m.parts {
 		round.numbers = append(round.numbers, p.confirm())
 	}
@@ -163,7 +163,7 @@ func (m *mergedWatch) confirmOrReport() {
 	}
 	for i, p := range m.parts {
 		if p.proof.Number < m.rounds[0].numbers[i] && !m.heldBack(p) {
-			m.ready = append(m.ready, watchItem{event: Event{Kind: EventUnconfirmed, Cluster: p.hub.link.client.Name()}})
+			m.ready = append(m.ready, watchItem{event: Event{Kind: EventUnconfirmed, Cluster: p.hub.link.cluster.Name()}})
 		}
 	}
 }

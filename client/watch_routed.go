@@ -31,34 +31,34 @@ func (c *Client) watched(prefix string, all routes.Routes) ([]*Cluster, error) {
 	if prefix == routes.Root {
 		names = slices.Compact(slices.Sorted(slices.Values(append(names, c.router.clusters().Names()...))))
 	}
-	return c.router.clients(names)
+	return c.router.clustersNamed(names)
 }
 
 // startWatch starts a watch at the clusters that the table names. present has the result of locate, or is nil.
 func (c *Client) startWatch(prefix string, o watchOptions, present map[*Cluster]*Position) watchSource {
 	all := c.router.routes()
-	clients, err := c.watched(prefix, all)
-	if err == nil && o.after != nil && (len(clients) > 1 || !clients[0].hasPosition(*o.after, all.Find(prefix))) {
+	clusters, err := c.watched(prefix, all)
+	if err == nil && o.after != nil && (len(clusters) > 1 || !clusters[0].hasPosition(*o.after, all.Find(prefix))) {
 		err = errForeignPosition
 	}
 	if err != nil {
 		return c.home.reader.watches.add(prefix, watchOptions{wrong: o.wrong, failure: err})
 	}
-	start := func(one *Cluster, o watchOptions) *watch {
-		if o.listing && present[one] != nil {
-			o.after = present[one]
+	start := func(cluster *Cluster, o watchOptions) *watch {
+		if o.listing && present[cluster] != nil {
+			o.after = present[cluster]
 		}
-		o.expects = func(table *routes.Table) bool { return agrees(all, prefix, one.Name(), table) }
-		w := one.reader.watches.add(prefix, o)
-		w.untrack = c.router.track(&pendingRequest{at: one, interrupt: w.interrupt, needed: func() bool {
-			return c.router.leadsTo(one, prefix) || prefix == routes.Root && !c.router.isRemoved(one)
+		o.expects = func(table *routes.Table) bool { return agrees(all, prefix, cluster.Name(), table) }
+		w := cluster.reader.watches.add(prefix, o)
+		w.untrack = c.router.track(&pendingRequest{at: cluster, interrupt: w.interrupt, needed: func() bool {
+			return c.router.leadsTo(cluster, prefix) || prefix == routes.Root && !c.router.isRemoved(cluster)
 		}})
 		return w
 	}
-	if len(clients) == 1 {
-		return start(clients[0], o)
+	if len(clusters) == 1 {
+		return start(clusters[0], o)
 	}
-	return mergeWatches(clients, o, start)
+	return mergeWatches(clusters, o, start)
 }
 
 // hasPosition reports whether a position of a path with this route belongs to the log of the cluster. One without
@@ -74,9 +74,9 @@ func (c *Cluster) hasPosition(p Position, route routes.Route) bool {
 // that position could show the state before a move.
 func (c *Client) locate(ctx context.Context, prefix string, options readOptions) (map[*Cluster]*Position, error) {
 	g := gathering[*lockstepv1.LockList]{target: c, op: "watch", prefix: prefix, options: options}
-	g.fetch = func(ctx context.Context, one *Cluster, _ bool) (*lockstepv1.LockList, error) {
+	g.fetch = func(ctx context.Context, cluster *Cluster, _ bool) (*lockstepv1.LockList, error) {
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: prefix, Limit: 1}}}
-		return readOwn(ctx, one, g.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
+		return readOwn(ctx, cluster, g.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
 	}
 	shares, err := g.gather(ctx)
 	present := map[*Cluster]*Position{}
@@ -175,15 +175,15 @@ func (w *routedWatch) restart(ctx context.Context) error {
 // checkPosition decides what becomes of the position of WatchAfter, once the table is up to date.
 func (w *routedWatch) checkPosition() error {
 	all := w.client.router.routes()
-	clients, _ := w.client.watched(w.prefix, all) // startWatch meets the same error
+	clusters, _ := w.client.watched(w.prefix, all) // startWatch meets the same error
 	switch {
-	case w.options.after == nil || len(clients) == 0:
+	case w.options.after == nil || len(clusters) == 0:
 	case w.options.listing:
 		w.options.after = nil // the present is not older
-	case len(clients) > 1:
+	case len(clusters) > 1:
 		return &Error{Op: "watch", Path: w.prefix, Err: ErrInvalid, Detail: "the watch covers several clusters, " +
 			"and a position belongs to one: begin with a listing, or watch a narrower prefix"}
-	case !clients[0].hasPosition(*w.options.after, all.Find(w.prefix)):
+	case !clusters[0].hasPosition(*w.options.after, all.Find(w.prefix)):
 		w.noteGap(&CompactedError{Moved: true})
 	}
 	return nil
@@ -227,7 +227,7 @@ func (w *watch) acceptsLocked(table *routes.Table) bool {
 
 // startedLocked handles the first frame of a subscription.
 func (h *watchHub) startedLocked(s *subscription, m *lockstepv1.WatchStarted) {
-	table, err := h.link.client.parseTable(m.GetRoutes())
+	table, err := h.link.cluster.parseTable(m.GetRoutes())
 	s.table = table
 	for w := range s.watches {
 		if err != nil || !w.acceptsLocked(table) {

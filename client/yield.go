@@ -60,7 +60,7 @@ func (h *held) yield(asked []*Grant) {
 	for _, g := range asked {
 		y := g.lock.options.yield
 		all.Go(func() {
-			ctx, cancel := s.client.withTimeout(s.ctx, y.within)
+			ctx, cancel := s.cluster.withTimeout(s.ctx, y.within)
 			defer cancel()
 			done := make(chan struct{})
 			go func() {
@@ -94,7 +94,7 @@ func (h *held) confirmRevocationLocked() {
 	h.endCause = why
 	r := s.newRequest("confirm revocation", h.path, func(d decision) {
 		if d.err != nil { // otherwise an event reports the end of the grant
-			s.client.mono().AfterFunc(s.client.cfg.BackoffMax, func() {
+			s.cluster.mono().AfterFunc(s.cluster.cfg.BackoffMax, func() {
 				s.mu.Lock()
 				defer s.mu.Unlock()
 				h.confirmRevocationLocked()
