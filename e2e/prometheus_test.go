@@ -21,7 +21,6 @@ import (
 
 	"lockstep/e2e/harness"
 	"lockstep/internal/testenv"
-	"lockstep/packaging"
 )
 
 // httpCaller sends requests to a node. After OpenSession, they belong to that session.
@@ -78,12 +77,14 @@ func (h *httpCaller) acquireInSession(secret, path string) {
 func startPrometheus(t *testing.T, program string, c *harness.Cluster) func(query string) []string {
 	t.Helper()
 	const shipped, quick = "> 600\n        for: 2m", "> 10\n        for: 2s"
-	require.Equal(t, 1, strings.Count(packaging.AlertRules(), shipped))
+	alerts, err := os.ReadFile("../packaging/prometheus/alerts.yaml")
+	require.NoError(t, err)
+	require.Equal(t, 1, strings.Count(string(alerts), shipped))
 	dir, address := t.TempDir(), harness.FreeAddress(t)
 	config := fmt.Sprintf("global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [alerts.yaml]\n"+
 		"scrape_configs: [{job_name: lockstep, static_configs: [{targets: [%q, %q, %q], labels: {namespace: of-the-pod}}]}]\n",
 		c.Nodes[0].Admin, c.Nodes[1].Admin, c.Nodes[2].Admin)
-	rules := strings.Replace(packaging.AlertRules(), shipped, quick, 1)
+	rules := strings.Replace(string(alerts), shipped, quick, 1)
 	for name, text := range map[string]string{"config.yaml": config, "alerts.yaml": rules} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}

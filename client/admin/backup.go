@@ -16,9 +16,9 @@ import (
 //   - Any error that w returns.
 func (a *Client) Backup(ctx context.Context, w io.Writer) error { return a.backend.Backup(ctx, w) }
 
-// Report writes the bug report of the node at endpoint to w: a ZIP file with its recent events, its state, and the reports that it
-// has saved by itself. The file has paths and the names of clients, but no secrets or values. The node needs no quorum. After an
-// error, discard what was written.
+// Report writes the bug report of the node at endpoint to w: a ZIP file with its recent events and
+// its state. The file has paths and client names, but no secrets or values. The node needs no quorum.
+// After an error, discard what was written.
 //
 // Errors:
 //   - [client.ErrUnavailable]: the node does not answer, or has found no leader since it started and cannot tell who is an operator.

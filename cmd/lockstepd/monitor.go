@@ -3,27 +3,23 @@
 package main
 
 import (
-	"log/slog"
 	"os"
-	"path/filepath"
 
 	"lockstep/cmd/lockstepd/internal/metrics"
 	"lockstep/cmd/lockstepd/internal/report"
 	"lockstep/internal/settings"
 	"lockstep/internal/version"
-	"lockstep/nodes/disk"
 )
 
 // monitor attaches the metrics to a node that does not run yet, and returns the writer of its bug reports.
-func monitor(s *settings.Loaded, d adminDeps, log *report.Log, logger *slog.Logger) (*report.Reporter, error) {
+func monitor(s *settings.Loaded, d adminDeps, log *report.Log) *report.Reporter {
 	d.measured.Attach(metrics.Deps{
 		Node: s.Node, Cluster: s.Cluster, Version: version.String(),
 		Stats: d.node.Stats, Ready: d.node.Ready, Lag: d.node.Lag, Blocked: d.node.Blocked,
 		DiskFree: d.directory.Free, Certificates: d.certificates, RefusedCertificates: d.gate.RefusedCertificates,
 	})
 	return report.New(report.Deps{
-		Node: d.node, Samples: d.measured.Samples, Log: log, Logger: logger,
+		Node: d.node, Samples: d.measured.Samples, Log: log,
 		Version: version.String(), Configuration: s.Explain(), Environment: os.Environ(),
-		Folder: report.Folder{Path: filepath.Join(s.Data, disk.Reports), Free: d.directory.Free, MinFree: uint64(s.Disk.MinFree)},
 	})
 }

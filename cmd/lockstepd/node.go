@@ -120,11 +120,7 @@ func runNode(ctx context.Context, loaded *settings.Loaded, stderr io.Writer) (er
 		return &codedError{exits.Config, err}
 	}
 	watched := adminDeps{node: node, measured: measured, directory: directory, identity: identity, own: own, gate: gate}
-	reporter, err = monitor(loaded, watched, recentLog, logger)
-	if err != nil {
-		return err
-	}
-	go reporter.Run(following)
+	reporter = monitor(loaded, watched, recentLog)
 	tuneGC()
 	if heap := heapLimit(); heap < maxHeap {
 		logger.Info("the limits for clients follow the memory limit", "heap_bytes", heap, "connections", cfg.Shares[share.Connections])

@@ -112,7 +112,6 @@ var rules = []rule{
 	{"docs/examples", []string{"client", "client/cache"}, "examples import what users import"},
 	{"gateway/redis/lua", []string{}, "a script reaches nothing but the host that is handed in"},
 	{"docs", []string{}, "it turns text into text"},
-	{"packaging", []string{}, "it only embeds files"},
 	{"cmd", nil, ""},
 	{"e2e", nil, ""},
 

@@ -22,23 +22,21 @@ const (
 	retired = "before-epoch-"
 	// auditLog is the folder of the audit log. Its records remain true when the node gets other data.
 	auditLog = "audit"
-	// Reports is the folder of the bug reports, which remain true, too.
-	Reports = "reports"
 )
 
 // contents are the names that belong to a node, in the order in which they appear in a new directory. A
 // directory without the last one is not complete, and no node uses it.
 func contents() []string { return []string{lockFile, logDir, snapshotDir, identityFile} }
 
-// CheckEmpty returns ErrNotEmpty, wrapped, if the directory contains anything besides an audit log and bug reports. It may be
-// missing.
+// CheckEmpty returns ErrNotEmpty, wrapped, if the directory contains anything besides an audit log.
+// It may be missing.
 func CheckEmpty(directory string) error {
 	files, err := os.ReadDir(directory)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("disk: %w", err)
 	}
 	for _, f := range files {
-		if name := f.Name(); !slices.Contains([]string{"lost+found", unfinished, auditLog, Reports}, name) {
+		if name := f.Name(); !slices.Contains([]string{"lost+found", unfinished, auditLog}, name) {
 			return fmt.Errorf("%w: %s has %s", ErrNotEmpty, directory, name)
 		}
 	}

@@ -24,7 +24,7 @@ func (s *Server) sendReport(w io.Writer, client *transport.Peer) error {
 	if since, _ := s.fresh.last(); since.mono.IsZero() { // its snapshot may be older than all rights, and make everybody an operator
 		return &ProblemError{s.noLeader(lockstepv1.Code_CODE_NO_LEADER, fmt.Sprintf(
 			"%s has not caught up since it started, so it cannot tell who is an operator: "+
-				"copy the folder reports from its data directory, where it saves one after a few minutes", s.id.Node))}
+				"collect its log and metrics instead", s.id.Node))}
 	}
 	if err := s.requireOperator(client, "a report names all locks and clients"); err != nil {
 		return err

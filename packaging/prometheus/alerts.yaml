@@ -1,7 +1,6 @@
 # Alert rules for Prometheus. They expect the job name lockstep, as in prometheus.yaml. docs/repair.md
 # says what to do about each alert. Check the rules with: promtool test rules alerts_test.yaml
 # Each further cluster needs a job of its own, named lockstep-NAME.
-# Each node also evaluates the rules with the annotation "report", as they are shipped, and saves a bug report when one begins to fire.
 groups:
   - name: lockstep
     rules:
@@ -37,7 +36,6 @@ groups:
           summary: '{{ $labels.job }} has a split brain: {{ $labels.kind }}'
           description: 'Nodes do not share one history, so two clients may get the same lock. lockstep status names the nodes.'
           runbook: docs/repair.md#alerts
-          report: lockstep report
       - alert: LockstepNodeNotReady
         expr: lockstep_ready == 0
         for: 2m
@@ -47,7 +45,6 @@ groups:
           summary: '{{ $labels.instance }} cannot serve clients'
           description: 'The node is running, but knows no leader or does not take part in its cluster.'
           runbook: docs/repair.md#alerts
-          report: lockstep report
       - alert: LockstepLeaderChanges
         expr: sum by (job) (increase(lockstep_leaderships_total[15m])) > 3
         labels:
@@ -65,7 +62,6 @@ groups:
           summary: '{{ $labels.instance }} has no connection to {{ $labels.peer }}'
           description: 'The cluster tolerates the loss of fewer nodes than it should.'
           runbook: docs/repair.md#alerts
-          report: lockstep report
       - alert: LockstepNodeBehind
         expr: |
           lockstep_lag_entries > 10000
@@ -77,7 +73,6 @@ groups:
           summary: '{{ $labels.instance }} is behind the leader'
           description: 'The node cannot keep up, is cut off, or was down for a long time. Do not restart another node meanwhile.'
           runbook: docs/repair.md#alerts
-          report: lockstep report
       - alert: LockstepSlowHeartbeats
         expr: histogram_quantile(0.99, sum by (job, le) (rate(lockstep_heartbeat_duration_seconds_bucket[5m]))) > 0.25
         for: 5m
@@ -87,7 +82,6 @@ groups:
           summary: 'The leader of {{ $labels.job }} needs {{ $value | humanizeDuration }} for heartbeats'
           description: 'The leader is overloaded. Clients with short TTLs may lose their locks.'
           runbook: docs/repair.md#alerts
-          report: lockstep report
       - alert: LockstepSlowDisk
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(lockstep_log_write_duration_seconds_bucket[5m]))) > 0.1
         for: 5m
@@ -97,7 +91,6 @@ groups:
           summary: 'The disk of {{ $labels.instance }} needs {{ $value | humanizeDuration }} for a write'
           description: 'Every lock operation waits for the disks of a majority. At raft.write-deadline the node halts.'
           runbook: docs/repair.md#alerts
-          report: lockstep report
       - alert: LockstepDiskStalls
         expr: lockstep_disk_slow_write_seconds > 1
         labels:
@@ -106,7 +99,6 @@ groups:
           summary: 'The disk of {{ $labels.instance }} has stalled for {{ $value | humanizeDuration }}'
           description: 'A leader with such a disk resigns if the others are quicker. At raft.write-deadline the node halts.'
           runbook: docs/repair.md#alerts
-          report: lockstep report
       - alert: LockstepDiskFull
         expr: lockstep_disk_free_bytes < 1e9
         for: 1m
@@ -116,7 +108,6 @@ groups:
           summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left'
           description: 'The node halts when the disk is full.'
           runbook: docs/repair.md#alerts
-          report: lockstep report
       - alert: LockstepDiskFillsUp
         expr: predict_linear(lockstep_disk_free_bytes[6h], 3 * 86400) < 0
         for: 1h
@@ -180,7 +171,6 @@ groups:
           summary: 'A lock in {{ $labels.lock_namespace }} has been held for {{ $value | humanizeDuration }}, and others want it'
           description: 'Its holder may hang. lockstep top shows the lock, and lockstep explain its holder.'
           runbook: docs/repair.md#alerts
-          report: lockstep report
       - alert: LockstepLongWait
         expr: max by (job, lock_namespace) (lockstep_oldest_wait_seconds) > 1800
         for: 2m
@@ -190,7 +180,6 @@ groups:
           summary: 'A request for a lock in {{ $labels.lock_namespace }} has waited for {{ $value | humanizeDuration }}'
           description: 'A holder is stuck, the queue is too long, or other requests keep overtaking this one.'
           runbook: docs/repair.md#alerts
-          report: lockstep report
       - alert: LockstepLeasesRunOut
         expr: sum by (job, lock_namespace) (increase(lockstep_leases_expired_total[10m])) > 10
         labels:
@@ -250,7 +239,6 @@ groups:
           summary: '{{ $value | printf "%.0f" }} requests wait for locks of {{ $labels.job }}'
           description: 'A holder may be stuck, or many clients contend for few locks.'
           runbook: docs/repair.md#alerts
-          report: lockstep report
       - alert: LockstepRejectedTokens
         expr: sum by (job, command) (increase(lockstep_rejected_tokens_total[10m])) > 10
         labels:
@@ -270,7 +258,6 @@ groups:
           summary: '{{ $labels.job }} is close to a limit'
           description: 'At 100,000 sessions or 2,000,000 locks, the service refuses new ones.'
           runbook: docs/repair.md#alerts
-          report: lockstep report
       - alert: LockstepFewFileDescriptors
         expr: process_open_fds{job=~"lockstep(-.+)?"} / process_max_fds{job=~"lockstep(-.+)?"} > 0.8
         for: 5m
@@ -288,7 +275,6 @@ groups:
           summary: '{{ $labels.instance }} could not answer a request because of a bug'
           description: 'The node kept running. Its log has the details: please report them.'
           runbook: docs/repair.md#alerts
-          report: lockstep report
       # These two concern only a federation: see docs/scaling.md.
       - alert: LockstepRangeWithoutOwner
         expr: max by (federation, owner) (lockstep_routes_given_number) > max by (federation, owner) (lockstep_routes_known_number)

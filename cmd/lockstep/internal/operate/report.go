@@ -51,8 +51,7 @@ func reportCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		SuggestFor: []string{"debug", "bug", "diagnose", "support"},
 		Short:      "Save the recent events and the state of all nodes in one file, for a bug report",
 		Long: `Writes a ZIP file with a folder for each node: its last events, log, metrics, configuration, locks
-and sessions, and the reports that it has saved by itself when an alert fired. Only operators may
-do this. It works without a quorum, and leaves out the nodes that do not answer.
+and sessions. Only operators may do this. It works without a quorum, and skips unreachable nodes.
 
 The file has no passwords, keys, secrets or values. It does have the paths of locks, and the
 addresses and labels of clients, which may name CI jobs: look at it before you publish it.
@@ -142,7 +141,7 @@ func fetchReports(ctx context.Context, conn *cli.Connector, out cli.Output) ([]n
 	}
 	if none {
 		return nil, &cli.Error{
-			Text: "no node has sent a report", Code: cli.ExitUnavailable, Hint: "copy the folder reports from the data directory of each node",
+			Text: "no node has sent a report", Code: cli.ExitUnavailable, Hint: "collect each node's log and metrics instead",
 		}
 	}
 	return nodes, nil

@@ -58,7 +58,7 @@ func (r *Reporter) writeMetrics(out *output) {
 }
 
 // writeEvents writes the events of the last eventWindow before the newest one. After a long outage, these show how it began.
-func writeEvents(out *output, all []timed[engine.Event]) {
+func writeEvents(out *output, all []timedEvent) {
 	var newest time.Time
 	for _, event := range slices.Backward(all) {
 		if newest.IsZero() {

@@ -19,9 +19,9 @@ const (
 	maxLines, maxLine = 1000, 8 << 10
 )
 
-type timed[T any] struct {
+type timedEvent struct {
 	at    time.Time
-	value T
+	value engine.Event
 }
 
 // ring keeps the last items.
@@ -66,7 +66,7 @@ func (l *Log) all() []string {
 // displace the others.
 type events struct {
 	mu               sync.Mutex
-	routine, notable ring[timed[engine.Event]]
+	routine, notable ring[timedEvent]
 }
 
 var _ replica.Sink = (*events)(nil)
@@ -85,7 +85,7 @@ func (e *events) Applied(_ *engine.Engine, a *replica.Applied) {
 		if isNotable(&event) {
 			to = &e.notable
 		}
-		to.add(timed[engine.Event]{at, event}, maxEvents)
+		to.add(timedEvent{at, event}, maxEvents)
 	}
 }
 
@@ -105,7 +105,7 @@ func isNotable(e *engine.Event) bool {
 }
 
 // of returns a copy of one of e's rings.
-func (e *events) of(r *ring[timed[engine.Event]]) []timed[engine.Event] {
+func (e *events) of(r *ring[timedEvent]) []timedEvent {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return r.all()
