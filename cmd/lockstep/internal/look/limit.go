@@ -15,7 +15,8 @@ const terminalLimit = 100
 const limitHelp = `
 
 On a terminal, the table ends after 100 entries, and says how many there are. Pipes, files and
--o json get all of them, unless you set --limit.`
+-o json get all of them, unless you set --limit. --sort fails if the list exceeds one response
+(10,000 entries or about 1 MB).`
 
 // limitFlag is the flag --limit.
 type limitFlag struct {

@@ -1,22 +1,27 @@
 package query
 
 import (
-	"cmp"
 	"context"
-	"math"
+	"fmt"
 	"slices"
-	"time"
 
 	"lockstep/client"
 	"lockstep/client/inspect"
+	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/render"
 )
 
 // largestPage is the most items that a node sends in one answer.
 const largestPage = 10_000
 
-// Locks returns the first s.Limit locks that a search finds, or all of them if that is 0. A node sorts them if they fit into one
-// answer. Otherwise Locks reads all by path and sorts them itself: only in that order does no lock move between pages.
+// errTooManyToSort rejects a sorted list that needs several responses. Entries could move between
+// pages, so the result might skip or repeat some.
+func errTooManyToSort(sorted int, total uint64, hint string) error {
+	return &cli.Error{Text: fmt.Sprintf("--sort can return only the first %d of %d entries", sorted, total), Code: cli.ExitUsage, Hint: hint}
+}
+
+// Locks returns the first s.Limit locks that a search finds, or all of them if that is 0. The node
+// sorts them. In any order other than by path, Locks fails unless they fit into one response.
 func Locks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, options []client.ReadOption) (render.Locks, error) {
 	if s.Limit > 0 && s.Limit <= largestPage {
 		found, err := inspect.New(c).SearchLocks(ctx, s, options...)
@@ -32,23 +37,25 @@ func Locks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, options
 		return l, err
 	}
 	l.Total = uint64(len(l.Locks))
-	sortLocks(l.Locks, s.Order)
 	l.Locks, l.Read.More = first(l.Locks, s.Limit)
 	l.Sessions, err = inspect.New(c).FindSessions(ctx, render.Involved(l.Locks, nil), options...)
 	return l, err
 }
 
-// allLocks returns all matches by path, with all their holders.
+// allLocks returns all matches, with all their holders.
 func allLocks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, options []client.ReadOption) (l render.Locks, err error) {
 	if s == (inspect.LockSearch{Prefix: s.Prefix, Limit: s.Limit}) { // a plain listing costs the node less
 		l.Locks, err = Collect(c.ListLocks(ctx, s.Prefix, options...), &l.Read)
 		return l, err
 	}
-	s.Order, s.Limit = inspect.LocksByPath, largestPage
+	s.Limit = largestPage
 	for more := true; more; more = l.Read.More {
 		found, err := inspect.New(c).SearchLocks(ctx, s, options...)
 		if err != nil {
 			return l, err
+		}
+		if found.Read.More && s.Order != inspect.LocksByPath {
+			return l, errTooManyToSort(len(found.Locks), found.Total, "use a lower --limit, narrow the search, or omit --sort")
 		}
 		l.Read = found.Read
 		for _, lock := range found.Locks {
@@ -63,26 +70,6 @@ func allLocks(ctx context.Context, c *client.Cluster, s inspect.LockSearch, opti
 		}
 	}
 	return l, nil
-}
-
-// sortLocks brings locks from the order of their paths into that by waiters or by age.
-func sortLocks(locks []client.LockInfo, order inspect.LockOrder) {
-	if order == inspect.LocksByPath {
-		return
-	}
-	heldSince := func(l *client.LockInfo) client.LogTime {
-		if len(l.Holders) == 0 {
-			return math.MaxInt64
-		}
-		return l.Holders[0].SinceTime
-	}
-	slices.SortFunc(locks, func(a, b client.LockInfo) int {
-		demand := 0
-		if order == inspect.LocksByWaiters {
-			demand = cmp.Or(cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(b.Attempts.Refused, a.Attempts.Refused))
-		}
-		return cmp.Or(demand, cmp.Compare(heldSince(&a), heldSince(&b)), cmp.Compare(a.Path, b.Path))
-	})
 }
 
 // first returns at most limit items, or all if limit is 0, and whether there are more.
@@ -108,20 +95,17 @@ func Sessions(
 	}
 	l, err := allSessions(ctx, c, prefix, s, options)
 	l.Total = uint64(len(l.Sessions))
-	slices.SortFunc(l.Sessions, func(a, b client.SessionInfo) int {
-		return cmp.Or(compareSessions(&a, &b, s.Order), cmp.Compare(a.Session, b.Session))
-	})
 	l.Sessions, l.Read.More = first(l.Sessions, s.Limit)
 	return l, err
 }
 
-// allSessions returns all matches by number.
+// allSessions returns all matches.
 func allSessions(
 	ctx context.Context, c *client.Cluster, prefix string, s inspect.SessionSearch, options []client.ReadOption,
 ) (l render.Sessions, err error) {
-	filtered := s != inspect.SessionSearch{Order: s.Order, Limit: s.Limit}
+	needsSearch := s != inspect.SessionSearch{Limit: s.Limit}
 	switch {
-	case prefix == "/" && filtered:
+	case prefix == "/" && needsSearch:
 		return matchingSessions(ctx, c, s, options)
 	case prefix == "/":
 		l.Sessions, err = Collect(c.ListSessions(ctx, options...), &l.Read)
@@ -136,7 +120,7 @@ func allSessions(
 		return l, err
 	}
 	involved := render.Involved(locks, waiters)
-	if !filtered {
+	if !needsSearch {
 		l.Sessions, err = inspect.New(c).FindSessions(ctx, involved, options...)
 		return l, err
 	}
@@ -149,9 +133,11 @@ func allSessions(
 	return l, err
 }
 
-func matchingSessions(ctx context.Context, c *client.Cluster, s inspect.SessionSearch, options []client.ReadOption) (render.Sessions, error) {
+func matchingSessions(
+	ctx context.Context, c *client.Cluster, s inspect.SessionSearch, options []client.ReadOption,
+) (render.Sessions, error) {
 	var l render.Sessions
-	s.Order, s.Limit = inspect.SessionsByNumber, largestPage
+	s.Limit = largestPage
 	for {
 		found, err := inspect.New(c).SearchSessions(ctx, s, options...)
 		if err != nil {
@@ -161,35 +147,9 @@ func matchingSessions(ctx context.Context, c *client.Cluster, s inspect.SessionS
 		if !l.Read.More {
 			return l, nil
 		}
+		if s.Order != inspect.SessionsByNumber {
+			return l, errTooManyToSort(len(l.Sessions), found.Total, "use a lower --limit without PREFIX, add --client or --host, or omit --sort")
+		}
 		s.After = l.Sessions[len(l.Sessions)-1].Session
-	}
-}
-
-func compareSessions(a, b *client.SessionInfo, order inspect.SessionOrder) int {
-	switch {
-	case order == inspect.SessionsByNumber:
-		return 0
-	case order == inspect.SessionsByGrants:
-		return cmp.Or(cmp.Compare(b.Grants, a.Grants), cmp.Compare(b.Waiters, a.Waiters))
-	case order == inspect.SessionsByRequests:
-		return cmp.Compare(b.Requests, a.Requests)
-	case a.Ending == b.Ending:
-		return cmp.Compare(remaining(a), remaining(b))
-	case a.Ending:
-		return -1
-	default:
-		return 1
-	}
-}
-
-// remaining returns the time until a session or lease ends, unless its client acts.
-func remaining(s *client.SessionInfo) time.Duration {
-	switch {
-	case s.State == client.StateExpired:
-		return 0
-	case s.Lease:
-		return cmp.Or(s.Remaining, math.MaxInt64)
-	default:
-		return s.TTL - max(s.Silence, s.Heard)
 	}
 }

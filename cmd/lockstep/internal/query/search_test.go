@@ -14,7 +14,7 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-func TestWholeListsLackNothingAndHaveTheOrderOfTheNode(t *testing.T) {
+func TestListsAreCompleteAndSortedOrFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := clienttest.Start(t, nodestest.Config{Nodes: 1})
 		c, _ := cluster.Connect(t)
@@ -33,19 +33,27 @@ func TestWholeListsLackNothingAndHaveTheOrderOfTheNode(t *testing.T) {
 		_, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: "/own/99"}, client.WithWait(0))
 		require.ErrorIs(t, err, client.ErrHeld)
 
-		for _, order := range []inspect.LockOrder{inspect.LocksByPath, inspect.LocksByWaiters, inspect.LocksByAge} {
-			var paths [3][]string
-			for i, limit := range []int{20, 290, 0} {
-				l, err := Locks(t.Context(), c.Home(), inspect.LockSearch{Client: "JOB", Order: order, Limit: limit}, nil)
-				require.NoError(t, err)
-				require.Equal(t, []any{uint64(leases + 1), limit != 0}, []any{l.Total, l.Read.More})
-				for _, lock := range l.Locks {
-					paths[i] = append(paths[i], lock.Path)
-					require.True(t, lock.Path != "/shared" || len(lock.Holders)+int(lock.MoreHolders) == leases/2)
-					require.True(t, limit != 0 || lock.MoreHolders == 0)
-				}
+		var paths [3][]string
+		for i, limit := range []int{20, 290, 0} {
+			l, err := Locks(t.Context(), c.Home(), inspect.LockSearch{Client: "JOB", Limit: limit}, nil)
+			require.NoError(t, err)
+			require.Equal(t, []any{uint64(leases + 1), limit != 0}, []any{l.Total, l.Read.More})
+			for _, lock := range l.Locks {
+				paths[i] = append(paths[i], lock.Path)
+				require.True(t, lock.Path != "/shared" || len(lock.Holders)+int(lock.MoreHolders) == leases/2)
+				require.True(t, limit != 0 || lock.MoreHolders == 0)
 			}
-			require.Equal(t, [3][]string{paths[2][:20], paths[2][:290], paths[2][:leases+1]}, paths)
+		}
+		require.Equal(t, [3][]string{paths[2][:20], paths[2][:290], paths[2][:leases+1]}, paths)
+		for _, limit := range []int{290, 0} {
+			_, err := Locks(t.Context(), c.Home(), inspect.LockSearch{Order: inspect.LocksByAge, Limit: limit}, nil)
+			require.ErrorContains(t, err, "--sort can return only the first")
+		}
+		for _, s := range []inspect.LockSearch{{Order: inspect.LocksByWaiters, Limit: 20}, {Order: inspect.LocksByWaiters, Path: "9"}} {
+			l, err := Locks(t.Context(), c.Home(), s, nil)
+			require.NoError(t, err)
+			require.Equal(t, "/own/99", l.Locks[0].Path)
+			require.Equal(t, s.Limit != 0, l.Read.More)
 		}
 		for _, order := range []inspect.SessionOrder{inspect.SessionsByNumber, inspect.SessionsByRemaining, inspect.SessionsByGrants} {
 			some, err := Sessions(t.Context(), c.Home(), "/", inspect.SessionSearch{Order: order, Limit: 50}, nil)
