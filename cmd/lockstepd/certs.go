@@ -17,8 +17,8 @@ import (
 	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/internal/clientfile"
 	"lockstep/internal/pki"
-	"lockstep/internal/settings"
 	"lockstep/internal/suggest"
+	"lockstep/internal/validate"
 	"lockstep/transport/certs"
 )
 
@@ -52,7 +52,7 @@ func certsInit(stdout io.Writer) *cobra.Command {
 		Example: "  lockstepd certs init --dir pki --cluster orders",
 		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
-			if err := settings.CheckCluster(cluster); err != nil {
+			if err := validate.ClusterName(cluster); err != nil {
 				return usagef("certs init: --cluster: %w", err)
 			}
 			if err := pki.Init(dir, cluster, certs.Validity{Now: time.Now(), For: valid}); err != nil {
@@ -78,7 +78,7 @@ func certsNode(stdout io.Writer) *cobra.Command {
 		Example: "  lockstepd certs node n1 --authority pki --dir n1 --host 10.0.0.1",
 		Args:    rangeArgs(1, 1, "ID"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			if err := settings.CheckID(args[0]); err != nil {
+			if err := validate.NodeID(args[0]); err != nil {
 				return usagef("certs node: %w", err)
 			}
 			if err := checkHosts(hosts); err != nil {
@@ -124,7 +124,7 @@ client.yaml. Then the output directory has everything that a client's machine ne
 		Args:    rangeArgs(1, 1, "PRINCIPAL"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			for _, address := range endpoints {
-				if err := settings.CheckAddress(address); err != nil {
+				if err := validate.Address(address); err != nil {
 					return usagef("certs client: --endpoints: %w", err)
 				}
 			}
@@ -137,7 +137,7 @@ client.yaml. Then the output directory has everything that a client's machine ne
 				return certError(err)
 			}
 			cluster = cmp.Or(named, cluster)
-			if err := settings.CheckCluster(cluster); err != nil && named != "" {
+			if err := validate.ClusterName(cluster); err != nil && named != "" {
 				return usagef("certs client: --cluster: %w", err)
 			}
 			if err := pki.IssueClient(a, dir, args[0], certs.Validity{Now: time.Now(), For: valid}); err != nil {

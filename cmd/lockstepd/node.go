@@ -173,7 +173,7 @@ func hasState(stores raftwire.Stores) bool {
 func scheduleOf(s *settings.Settings, node *nodes.Node, measured *metrics.Metrics, logger *slog.Logger) *backups.Schedule {
 	return &backups.Schedule{
 		Directory: s.Backup.Directory, Series: s.Cluster + "-" + s.Node,
-		Every: s.Backup.Every, Keep: int(s.Backup.Keep), MinFree: uint64(s.Disk.MinFree),
+		Every: s.Backup.Every, Keep: int(s.Backup.Keep), MinFree: uint64(s.Disk.MinFree), Free: disk.Free,
 		Source: node.Backup, Logger: logger,
 		Epoch: func() uint64 {
 			if node.Ready() != nil {

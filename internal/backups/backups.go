@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"lockstep/nodes/backup"
-	"lockstep/nodes/disk"
 )
 
 // Suffix ends the names of backup files.
@@ -88,7 +87,16 @@ func save(file string, write func(io.Writer) error, name func(temporary string) 
 	if err != nil {
 		return Saved{}, err
 	}
-	return saved, disk.SyncDir(filepath.Dir(file))
+	return saved, syncDir(filepath.Dir(file))
+}
+
+// syncDir makes a new file name durable.
+func syncDir(path string) error {
+	d, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
 }
 
 // publish moves a temporary file to its final name.

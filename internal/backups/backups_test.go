@@ -19,6 +19,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/backup"
+	"lockstep/nodes/disk"
 )
 
 var errBroken = errors.New("the node stopped")
@@ -203,7 +204,7 @@ func TestMissingDirectoryIsReportedAtOnce(t *testing.T) {
 func TestScheduledBackupsDoNotFillTheDisk(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		last := run(t, &Schedule{Directory: dir, Series: "x", Every: time.Hour, Keep: 1, MinFree: 1 << 60, Source: state}, 2*time.Hour)
+		last := run(t, &Schedule{Directory: dir, Series: "x", Every: time.Hour, Keep: 1, MinFree: 1 << 60, Free: disk.Free, Source: state}, 2*time.Hour)
 		assert.Contains(t, last.GetProblem(), "free some space")
 	})
 	assert.Empty(t, names(t, dir))

@@ -29,6 +29,8 @@ type Schedule struct {
 	Keep   int
 	// MinFree is the free space that a backup leaves on its disk.
 	MinFree uint64
+	// Free returns the free bytes on a directory's file system. It is required if MinFree is set.
+	Free func(directory string) (uint64, error)
 	// Source writes a backup. Report gets the state after each attempt, and must not change it.
 	Source func(io.Writer) (backup.Header, error)
 	Report func(*lockstepv1.ScheduledBackups)
@@ -127,7 +129,10 @@ func (s *Schedule) once(now time.Time) (Saved, error) {
 		return Saved{}, err
 	}
 	saved, err := Add(s.Directory, s.Series, now, func(w io.Writer) error {
-		_, err := s.Source(&spaceCheckingWriter{Writer: w, directory: s.Directory, minFree: s.MinFree})
+		if s.MinFree > 0 {
+			w = &spaceCheckingWriter{Writer: w, directory: s.Directory, minFree: s.MinFree, free: s.Free}
+		}
+		_, err := s.Source(w)
 		return err
 	})
 	if err != nil {

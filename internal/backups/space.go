@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-
-	"lockstep/nodes/disk"
 )
 
 // ErrSpace is returned for a backup that would fill the disk.
@@ -22,6 +20,7 @@ type spaceCheckingWriter struct {
 	io.Writer
 	directory string
 	minFree   uint64
+	free      func(directory string) (uint64, error)
 	// left is how many bytes may be written before the next check.
 	left int
 }
@@ -29,7 +28,7 @@ type spaceCheckingWriter struct {
 func (s *spaceCheckingWriter) Write(p []byte) (int, error) {
 	s.left -= len(p)
 	if s.left < 0 {
-		free, err := disk.Free(s.directory)
+		free, err := s.free(s.directory)
 		if err != nil {
 			return 0, err
 		}

@@ -60,13 +60,14 @@ var rules = []rule{
 		[]string{"api/...", "client/...", "engine", "engine/routes", "internal/...", "nodes/backup"},
 		"it prints, and runs no command",
 	},
-	{"internal/backups", []string{"api/...", "nodes/backup", "nodes/disk"}, "it keeps backups in files, and reaches no cluster"},
+	{"internal/backups", []string{"api/...", "nodes/backup"}, "it keeps backups in files, and reaches no cluster"},
 	{"internal/manual", []string{}, "it writes the manual of any command"},
 	{"internal/quote", []string{}, "it escapes any string"},
 	{"internal/phrase", []string{}, "it formats any duration or count"},
 	{"internal/diagnosis", []string{"api/...", "internal/phrase"}, "nodes and commands share its findings, so it imports neither"},
 	{"internal/span", []string{}, "it parses durations"},
 	{"internal/suggest", []string{}, "it corrects the spelling of any command"},
+	{"internal/validate", []string{}, "both binaries use it, so it must not link the server"},
 	{"internal/version", []string{}, "it reads the build information"},
 	{"internal/settings", []string{"internal/...", "nodes/...", "transport/..."}, "it reads the options of a node, and starts none"},
 	{"internal/survivors", []string{"internal/version", "nodes/peers", "api/...", "transport/..."}, "it only asks which nodes still run"},
@@ -117,6 +118,7 @@ var rules = []rule{
 
 	// Inside nodes: each row may use the rows above it, as far as it lists them.
 	{"nodes/share", []string{"internal/ratelimit"}, "it counts what clients use, whatever that is"},
+	{"nodes/snapshotfile", []string{}, "backup files use this format, and the CLI must not link Raft"},
 	{"nodes/splitbrain", []string{"api/..."}, "it weighs evidence that is handed in"},
 	{"nodes/group/expiry", []string{"engine/...", "internal/probe"}, "silence is arithmetic on clocks that are handed in"},
 	{"nodes/group/quorum", []string{"internal/probe"}, "a quorum check needs answers of voters, not Raft itself"},
@@ -133,7 +135,7 @@ var rules = []rule{
 	},
 	{
 		"nodes/group/raftwire",
-		[]string{"nodes/group/raftwire/...", "nodes/peers", "transport/...", "api/...", "internal/probe"},
+		[]string{"nodes/group/raftwire/...", "nodes/peers", "nodes/snapshotfile", "transport/...", "api/...", "internal/probe"},
 		"only raftwire knows hashicorp/raft, and it knows nothing of locks",
 	},
 	{
@@ -157,7 +159,7 @@ var rules = []rule{
 		[]string{"nodes/identity", "nodes/group/raftwire", "nodes/group/replica", "engine/..."},
 		"it writes the first state of an epoch to stores that are handed in",
 	},
-	{"nodes/backup", []string{"nodes/group/raftwire", "engine/...", "internal/ratelimit"}, "a file format knows no servers"},
+	{"nodes/backup", []string{"nodes/snapshotfile", "engine/...", "internal/ratelimit"}, "a file format knows no servers"},
 	{
 		"nodes/group/propose",
 		[]string{"nodes/share", "nodes/group/raftwire", "nodes/group/replica", "engine/...", "internal/probe"},

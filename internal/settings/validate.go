@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"lockstep/internal/validate"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/group/epoch"
 )
@@ -34,36 +35,6 @@ const (
 	// MinAudit is the smallest useful size of the audit log.
 	MinAudit Bytes = 1 << 20
 )
-
-// CheckID returns an error if id is not a valid node ID.
-func CheckID(id string) error { return checkName(id, "node ID") }
-
-// CheckCluster returns an error if cluster is not a valid cluster name.
-func CheckCluster(cluster string) error { return checkName(cluster, "cluster name") }
-
-// CheckFederation returns an error if federation is not a valid name of a federation.
-func CheckFederation(federation string) error { return checkName(federation, "federation name") }
-
-func checkName(text, what string) error {
-	if !name.MatchString(text) {
-		return fmt.Errorf("%q is not a %s: use lowercase letters, digits and dashes, at most 59", text, what)
-	}
-	return nil
-}
-
-// CheckAddress returns an error if address is not a valid address of a node.
-func CheckAddress(address string) error {
-	_, port, err := net.SplitHostPort(address)
-	if err != nil || port == "" || strings.ContainsAny(address, "#+") {
-		return fmt.Errorf("%q is not an address: use host:port", address)
-	}
-	if n, err := net.LookupPort("udp", port); err != nil || n == 0 {
-		return fmt.Errorf("%q has no valid port", address)
-	}
-	return nil
-}
-
-var name = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,58}$`)
 
 var origin = regexp.MustCompile(`^https?://([a-z0-9.-]+|\[[0-9a-f:]+\])(:[0-9]+)?$`)
 
@@ -121,11 +92,11 @@ func (c *checker) names() {
 	l := c.loaded
 	c.check("node", l.Node != "", "is missing: give this node an ID such as n1")
 	if l.Node != "" {
-		c.verdict("node", CheckID(l.Node))
+		c.verdict("node", validate.NodeID(l.Node))
 	}
-	c.verdict("cluster", CheckCluster(l.Cluster))
+	c.verdict("cluster", validate.ClusterName(l.Cluster))
 	if l.Federation != "" {
-		c.verdict("federation", CheckFederation(l.Federation))
+		c.verdict("federation", validate.FederationName(l.Federation))
 		c.check("form.first-token", l.Form.FirstToken == 0,
 			"a federation tells a wiped cluster from its predecessor by a first token from the clock: remove this option")
 	}
@@ -169,7 +140,7 @@ func (c *checker) members() {
 	at := map[string]string{}
 	for _, node := range slices.Sorted(maps.Keys(l.Members)) {
 		address := l.Members[node]
-		c.verdict("members", CheckID(node))
+		c.verdict("members", validate.NodeID(node))
 		c.address("members", address)
 		if other, twice := at[address]; twice {
 			c.check("members", false, "%s and %s have the same address %s", min(node, other), max(node, other), address)
@@ -183,7 +154,7 @@ func (c *checker) members() {
 	}
 }
 
-func (c *checker) address(key, address string) { c.verdict(key, CheckAddress(address)) }
+func (c *checker) address(key, address string) { c.verdict(key, validate.Address(address)) }
 
 func (c *checker) files() {
 	l := c.loaded

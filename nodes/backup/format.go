@@ -14,14 +14,14 @@ import (
 	"time"
 
 	"lockstep/engine"
-	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/snapshotfile"
 )
 
 // A backup file has this format:
 //
 //	LOCKSTEP BACKUP 4       magic and format version, in a line of text
 //	{"cluster":"orders",…}  the Header as JSON, in a line of text
-//	state                   as raftwire.WriteImage writes it, compressed
+//	state                   as snapshotfile.Write writes it, compressed
 //	sum                     SHA-256 of everything before it, 32 bytes
 //
 // People can read the first two lines with `head -2`. A program that knows the version may ignore unknown
@@ -91,7 +91,7 @@ func (h *Header) Describe(v *engine.View) {
 }
 
 // Write writes a backup.
-func Write(w io.Writer, h Header, state raftwire.Image) error {
+func Write(w io.Writer, h Header, state snapshotfile.Image) error {
 	sum := sha256.New()
 	to := io.MultiWriter(w, sum)
 	header, err := json.Marshal(h)
@@ -101,7 +101,7 @@ func Write(w io.Writer, h Header, state raftwire.Image) error {
 	if _, err := fmt.Fprintf(to, "%s%d\n%s\n", magic, version, header); err != nil {
 		return err
 	}
-	if err := raftwire.WriteImage(to, h.Index, h.Term, state); err != nil {
+	if err := snapshotfile.Write(to, h.Index, h.Term, state); err != nil {
 		return err
 	}
 	_, err = w.Write(sum.Sum(nil))
@@ -113,7 +113,7 @@ func Write(w io.Writer, h Header, state raftwire.Image) error {
 func Read(r io.Reader) (Header, *engine.Engine, error) {
 	var state *engine.Engine
 	h, err := open(r, func(h Header, body io.Reader) error {
-		return raftwire.ReadImage(body, func(index, term uint64, image io.Reader) (err error) {
+		return snapshotfile.Read(body, func(index, term uint64, image io.Reader) (err error) {
 			if index != h.Index || term != h.Term {
 				return fmt.Errorf("its header has log index %d, but its state has %d", h.Index, index)
 			}

@@ -7,23 +7,23 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"lockstep/internal/ratelimit"
-	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/snapshotfile"
 )
 
 // timeSlice is how long a throttled image is encoded between two pauses.
 const timeSlice = time.Millisecond
 
 // Throttled returns an image that uses a third of a CPU while it is written.
-func Throttled(image raftwire.Image, clock clockwork.Clock) raftwire.Image {
+func Throttled(image snapshotfile.Image, clock clockwork.Clock) snapshotfile.Image {
 	return throttledImage{image, clock}
 }
 
 type throttledImage struct {
-	raftwire.Image
+	snapshotfile.Image
 	clock clockwork.Clock
 }
 
-// WriteSnapshot implements raftwire.Image.
+// WriteSnapshot implements snapshotfile.Image.
 func (t throttledImage) WriteSnapshot(w io.Writer) error {
 	throttle := &ratelimit.Throttle{TimeSlice: timeSlice, MaxPause: 10 * timeSlice, Now: t.clock.Now, Sleep: t.clock.Sleep}
 	return t.Image.WriteSnapshot(throttledWriter{w, throttle})

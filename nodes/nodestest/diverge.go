@@ -10,6 +10,7 @@ import (
 	"lockstep/engine"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
+	"lockstep/nodes/snapshotfile"
 )
 
 // Diverge gives a stopped node the state that it would have if it had read a text in its log in upper case, as after a fault of
@@ -27,7 +28,7 @@ func Diverge(tb testing.TB, stores raftwire.Stores, text string) {
 	sink, err := stores.Snapshots.Create(
 		raft.SnapshotVersionMax, end.Index, end.Term, raft.DecodeConfiguration(members.Data), members.Index, nil)
 	require.NoError(tb, err)
-	require.NoError(tb, raftwire.WriteImage(sink, end.Index, end.Term, r.View()))
+	require.NoError(tb, snapshotfile.Write(sink, end.Index, end.Term, r.View()))
 	require.NoError(tb, sink.Close())
 }
 

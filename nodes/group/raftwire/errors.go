@@ -21,8 +21,6 @@ var (
 	// ErrGap is returned by Open when the log begins after the end of the newest snapshot. Entries
 	// are lost, and the node must not rejoin the cluster.
 	ErrGap = errors.New("raftwire: entries are missing between snapshot and log")
-	// ErrBadSnapshot is returned by ReadImage for data that WriteImage did not write.
-	ErrBadSnapshot = errors.New("raftwire: damaged snapshot")
 	// ErrStopped is returned by calls after Shutdown.
 	ErrStopped = errors.New("raftwire: stopped")
 )

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+
+	"lockstep/nodes/snapshotfile"
 )
 
 var (
@@ -68,7 +70,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 // Restore replaces the state. If that fails, the state is neither the old nor the new one, so the
 // process ends.
 func (f *fsm) Restore(source io.ReadCloser) error {
-	err := ReadImage(source, func(index, term uint64, image io.Reader) error {
+	err := snapshotfile.Read(source, func(index, term uint64, image io.Reader) error {
 		if err := f.machine.Restore(index, term, image); err != nil {
 			return fmt.Errorf("at %d: %w", index, err)
 		}
@@ -93,7 +95,7 @@ func (s fsmImage) Persist(sink raft.SnapshotSink) error {
 	began := clock.Now()
 	defer func() { s.fsm.work.writing.Store(int64(clock.Since(began))) }()
 	at := sink.(*snapshotSink).at
-	if err := WriteImage(sink, at.index, at.term, s.image); err != nil {
+	if err := snapshotfile.Write(sink, at.index, at.term, s.image); err != nil {
 		sink.Cancel()
 		return err
 	}

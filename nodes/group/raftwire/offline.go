@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
+
+	"lockstep/nodes/snapshotfile"
 )
 
 // The functions in this file read and write the stores of a node that is not running.
@@ -49,7 +51,7 @@ func (s Start) Write(stores Stores) error {
 	if err != nil {
 		return fmt.Errorf("raftwire: %w", err)
 	}
-	if err := WriteImage(sink, s.Index, s.Term, s.Image); err != nil {
+	if err := snapshotfile.Write(sink, s.Index, s.Term, s.Image); err != nil {
 		return errors.Join(fmt.Errorf("raftwire: %w", err), sink.Cancel())
 	}
 	if err := sink.Close(); err != nil {
@@ -80,7 +82,7 @@ func Replay(stores Stores, machine Machine) (End, error) {
 			return End{}, fmt.Errorf("raftwire: %w", err)
 		}
 		defer source.Close()
-		if err := ReadImage(source, machine.Restore); err != nil {
+		if err := snapshotfile.Read(source, machine.Restore); err != nil {
 			return End{}, err
 		}
 		end = End{Index: meta.Index, Term: meta.Term, Snapshot: meta.Index, Servers: serversOf(meta.Configuration)}

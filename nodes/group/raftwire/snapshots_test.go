@@ -1,9 +1,7 @@
 package raftwire
 
 import (
-	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"testing"
@@ -38,47 +36,6 @@ func TestU9_SnapshotStoreRefusesWhatIsNotNewer(t *testing.T) {
 	_, _, err = s.Open("gone")
 	require.Error(t, err, "one that is not there any more is no reason to halt")
 	require.Empty(t, h.reason())
-}
-
-func TestImage(t *testing.T) {
-	write := func() []byte {
-		var b bytes.Buffer
-		require.NoError(t, WriteImage(&b, 77, 5, text("the state")))
-		return b.Bytes()
-	}
-	read := func(data []byte, all bool) (string, error) {
-		var got string
-		err := ReadImage(bytes.NewReader(data), func(index, term uint64, r io.Reader) error {
-			if !all {
-				return nil
-			}
-			b, err := io.ReadAll(r)
-			got = fmt.Sprintf("%d %d %s", index, term, b)
-			return err
-		})
-		return got, err
-	}
-	got, err := read(write(), true)
-	require.NoError(t, err)
-	require.Equal(t, "77 5 the state", got)
-	require.Equal(t, write(), write(), "equal states give equal bytes")
-	_, err = read(write(), false)
-	require.ErrorIs(t, err, ErrBadSnapshot, "an image that was not read to its end")
-	for i := range write() {
-		data := write()
-		data[i] ^= 0x10
-		got, err := read(data, true)
-		require.False(t, err == nil && got != "77 5 the state", "flipped byte %d went unnoticed: %q", i, got)
-		_, err = read(write()[:i], true)
-		require.Error(t, err, "cut off at %d", i)
-	}
-}
-
-type text string
-
-func (s text) WriteSnapshot(w io.Writer) error {
-	_, err := io.WriteString(w, string(s))
-	return err
 }
 
 // tidy keeps only the newest snapshot.

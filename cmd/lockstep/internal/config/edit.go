@@ -15,7 +15,7 @@ import (
 	"lockstep/internal/clientfile"
 	"lockstep/internal/locate"
 	"lockstep/internal/render"
-	"lockstep/internal/settings"
+	"lockstep/internal/validate"
 )
 
 func addClusterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -41,7 +41,7 @@ The certificates stay where they are: the file has only their paths. Comments in
 }
 
 func addCluster(conn *cli.Connector, out cli.Output, name string, replace bool) error {
-	if err := settings.CheckCluster(name); err != nil {
+	if err := validate.ClusterName(name); err != nil {
 		return cli.Usagef("lockstep config add: %w", err)
 	}
 	request := conn.Target
@@ -51,7 +51,7 @@ func addCluster(conn *cli.Connector, out cli.Output, name string, replace bool) 
 		return fmt.Errorf("%w: %w", cli.ErrConfig, err)
 	}
 	for _, address := range found.Endpoints {
-		if err := settings.CheckAddress(address); err != nil {
+		if err := validate.Address(address); err != nil {
 			return cli.Usagef("lockstep config add: --endpoints: %w", err)
 		}
 	}

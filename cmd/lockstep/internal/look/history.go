@@ -15,15 +15,17 @@ import (
 	"lockstep/internal/render"
 	"lockstep/internal/span"
 	"lockstep/internal/suggest"
-	"lockstep/nodes/audit"
 )
 
-// historyActions returns the names of the actions of the audit log.
-func historyActions() (names []string) {
-	for _, action := range audit.Actions() {
-		names = append(names, string(action))
+// historyActions returns the audit log's actions. Importing them would link the server, so a test
+// keeps the two lists equal.
+func historyActions() []string {
+	return []string{
+		"granted", "converted", "released", "expired", "revoking", "revoked", "broken", "key-dropped", "left-locked",
+		"value-set", "value-cleared", "policy-set", "rights-set", "routes-set",
+		"session-opened", "session-taken-over", "session-ended", "session-expired", "lease-queued",
+		"members-changed", "backup-sent", "refused", "connection-refused",
 	}
-	return names
 }
 
 func historyCommand(conn *cli.Connector, out cli.Output) *cobra.Command {

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/nodes/audit"
 )
 
 func TestSince(t *testing.T) {
@@ -31,4 +32,12 @@ func TestHelpOfHistoryNamesAllActions(t *testing.T) {
 	for _, action := range historyActions() {
 		assert.Regexp(t, `[\s]`+action+`[\s,.]`, help)
 	}
+}
+
+func TestHistoryActionsMatchTheAuditLog(t *testing.T) {
+	var want []string
+	for _, action := range audit.Actions() {
+		want = append(want, string(action))
+	}
+	assert.ElementsMatch(t, want, historyActions())
 }

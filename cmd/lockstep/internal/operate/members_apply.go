@@ -15,7 +15,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/render"
-	"lockstep/internal/settings"
+	"lockstep/internal/validate"
 )
 
 // probeTimeout is how long a member that the leader does not reach may take to say whether its disk is empty.
@@ -71,7 +71,7 @@ func parseVoters(args []string) ([]client.Member, error) {
 		if !found {
 			return nil, fmt.Errorf("%q has no address: want NODE=ADDRESS", arg)
 		}
-		if err := errors.Join(settings.CheckID(node), settings.CheckAddress(address)); err != nil {
+		if err := errors.Join(validate.NodeID(node), validate.Address(address)); err != nil {
 			return nil, err
 		}
 		if slices.ContainsFunc(voters, func(m client.Member) bool { return m.Node == node || m.Address == address }) {

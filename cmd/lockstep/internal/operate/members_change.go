@@ -11,7 +11,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/render"
-	"lockstep/internal/settings"
+	"lockstep/internal/validate"
 )
 
 const waitHelp = `
@@ -37,7 +37,7 @@ example in another region. "lockstep members promote" gives it a vote later.` + 
 	replica := cmd.Flags().Bool("replica", false, "add the node without a vote")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		node, address := args[0], args[1]
-		if err := errors.Join(settings.CheckID(node), settings.CheckAddress(address)); err != nil {
+		if err := errors.Join(validate.NodeID(node), validate.Address(address)); err != nil {
 			return cli.Usagef("lockstep members add: %w", err)
 		}
 		goal, add := goalVoter, (*admin.Client).AddMember
@@ -166,7 +166,7 @@ ADDRESS.` + waitHelp,
 		}
 		old, node, address := args[0], args[1], cli.OptionalArg(args, 2)
 		if len(args) == 3 {
-			if err := errors.Join(settings.CheckID(node), settings.CheckAddress(address)); err != nil {
+			if err := errors.Join(validate.NodeID(node), validate.Address(address)); err != nil {
 				return cli.Usagef("lockstep members replace: %w", err)
 			}
 		}
@@ -205,7 +205,7 @@ wrong. If these nodes are down on purpose, add --force.`,
 		ValidArgsFunction: completeMember(conn),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			node, address := args[0], args[1]
-			if err := settings.CheckAddress(address); err != nil {
+			if err := validate.Address(address); err != nil {
 				return cli.Usagef("lockstep members set-address: %w", err)
 			}
 			return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {

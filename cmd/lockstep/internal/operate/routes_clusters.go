@@ -12,7 +12,7 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/access"
 	"lockstep/internal/render"
-	"lockstep/internal/settings"
+	"lockstep/internal/validate"
 )
 
 // errMaybeNotFirst is returned by init for a cluster whose federation may exist already.
@@ -36,7 +36,7 @@ has lost its data. A cluster whose nodes have the option already cannot know whe
 first, so it needs --first. If that is wrong, two clusters grant the same locks.`,
 		Example: `  lockstep routes init shop`,
 		Args: cobra.MatchAll(cli.ExactArgs("NAME"), func(cmd *cobra.Command, args []string) error {
-			return usageOf(cmd, settings.CheckFederation(args[0]))
+			return usageOf(cmd, validate.FederationName(args[0]))
 		}),
 	}
 	first := cmd.Flags().Bool("first", false, "confirm that no other cluster of this federation has ever served a path")
@@ -90,7 +90,7 @@ A cluster with the name of a lost one gets the ranges of that one. It does not k
 their locks, so first wait until all old holders have stopped.`,
 		Example: `  lockstep routes add 10.0.1.1:7411`,
 		Args: cobra.MatchAll(cli.ExactArgs("ADDRESS"), func(cmd *cobra.Command, args []string) error {
-			return usageOf(cmd, settings.CheckAddress(args[0]))
+			return usageOf(cmd, validate.Address(args[0]))
 		}),
 	}
 	opts := addSyncFlags(cmd, out)

@@ -1,4 +1,4 @@
-package raftwire
+package snapshotfile
 
 import (
 	"bufio"
@@ -23,9 +23,18 @@ const (
 	imageWindow = 8 << 20
 )
 
-// WriteImage writes image, taken at index and term, in the format of stored snapshots. It is meant
-// for tools. Raft's own snapshots use the same code.
-func WriteImage(w io.Writer, index, term uint64, image Image) error {
+// ErrDamaged is returned by Read for data that Write did not produce.
+var ErrDamaged = errors.New("damaged snapshot")
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Image is a state machine's state at one log index.
+type Image interface {
+	WriteSnapshot(w io.Writer) error
+}
+
+// Write writes image, taken at index and term, in the format of stored snapshots.
+func Write(w io.Writer, index, term uint64, image Image) error {
 	head := make([]byte, 0, imageHead)
 	head = append(head, imageMagic...)
 	head = binary.BigEndian.AppendUint16(head, imageVersion)
@@ -47,30 +56,30 @@ func WriteImage(w io.Writer, index, term uint64, image Image) error {
 	return packed.Close()
 }
 
-// ReadImage reads a stored snapshot. It passes index, term and the machine's image to read, which
+// Read reads a stored snapshot. It passes index, term and the machine's image to read, which
 // must consume the whole image.
-func ReadImage(r io.Reader, read func(index, term uint64, image io.Reader) error) error {
+func Read(r io.Reader, read func(index, term uint64, image io.Reader) error) error {
 	head := make([]byte, imageHead)
 	if _, err := io.ReadFull(r, head); err != nil {
-		return fmt.Errorf("%w: head: %w", ErrBadSnapshot, err)
+		return fmt.Errorf("%w: head: %w", ErrDamaged, err)
 	}
 	sum := binary.BigEndian.Uint32(head[imageHead-4:])
 	switch got := crc32.Checksum(head[:imageHead-4], castagnoli); {
 	case string(head[:4]) != imageMagic:
-		return fmt.Errorf("%w: it does not begin with %q", ErrBadSnapshot, imageMagic)
+		return fmt.Errorf("%w: it does not begin with %q", ErrDamaged, imageMagic)
 	case got != sum:
-		return fmt.Errorf("%w: header checksum %08x, stored %08x", ErrBadSnapshot, got, sum)
+		return fmt.Errorf("%w: header checksum %08x, stored %08x", ErrDamaged, got, sum)
 	case binary.BigEndian.Uint16(head[4:]) != imageVersion:
-		return fmt.Errorf("%w: unknown version %d: written by a newer version of Lockstep", ErrBadSnapshot, binary.BigEndian.Uint16(head[4:]))
+		return fmt.Errorf("%w: unknown version %d: written by a newer version of Lockstep", ErrDamaged, binary.BigEndian.Uint16(head[4:]))
 	}
 	// zstd would accept missing data as an empty image.
 	body := bufio.NewReader(r)
 	if _, err := body.Peek(1); err != nil {
-		return fmt.Errorf("%w: no data after the header: %w", ErrBadSnapshot, err)
+		return fmt.Errorf("%w: no data after the header: %w", ErrDamaged, err)
 	}
 	packed, err := zstd.NewReader(body, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(imageWindow))
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrBadSnapshot, err)
+		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	defer packed.Close()
 	if err := read(binary.BigEndian.Uint64(head[8:]), binary.BigEndian.Uint64(head[16:]), packed); err != nil {
@@ -79,9 +88,9 @@ func ReadImage(r io.Reader, read func(index, term uint64, image io.Reader) error
 	// The checksum is at the end, so an image is verified only if it is read to its end.
 	switch n, err := io.Copy(io.Discard, packed); {
 	case err != nil:
-		return fmt.Errorf("%w: %w", ErrBadSnapshot, err)
+		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	case n > 0:
-		return fmt.Errorf("%w: %d trailing bytes", ErrBadSnapshot, n)
+		return fmt.Errorf("%w: %d trailing bytes", ErrDamaged, n)
 	}
 	return nil
 }
