@@ -92,13 +92,13 @@ func TestOneBackupIsRestoredTwice(t *testing.T) {
 			}
 		}
 		config := filepath.Join(c.Data, restored.Name, "node.yaml")
-		code, out = c.Run(t, "backup", "restore", file, "--node-config", config)
+		code, out = harness.RunLockstepd(t, "backup", "restore", file, "--config", config)
 		assert.Equal(t, 1, code, out)
 		assert.Contains(t, out, "nodes of the old cluster are still running: "+left.Name+";")
 		left.Kill(t)
 		c.Wipe(t, left)
 		before = highest.Load()
-		code, out = c.Run(t, "backup", "restore", file, "--node-config", config)
+		code, out = harness.RunLockstepd(t, "backup", "restore", file, "--config", config)
 		require.Zero(t, code, out)
 		restored.Start(t)
 		harness.Eventually(t, "the restored node to wait for the others", func() bool {
@@ -122,7 +122,7 @@ func TestOneBackupIsRestoredTwice(t *testing.T) {
 		code, out = c.Run(t, "get", "/config")
 		require.Zero(t, code, out)
 		assert.Equal(t, "precious", out)
-		code, out = c.Run(t, "backup", "restore", file, "--node-config", config)
+		code, out = harness.RunLockstepd(t, "backup", "restore", file, "--config", config)
 		assert.Equal(t, 1, code, out)
 		assert.Contains(t, out, "not empty")
 	}
@@ -154,7 +154,7 @@ func TestNodesWriteBackups(t *testing.T) {
 	assert.LessOrEqual(t, len(written()), 9, "a node has one more than it keeps, until it has removed the oldest")
 	harness.Eventually(t, "a look at the newest backup before it is removed, too", func() bool {
 		files := written()
-		code, out = c.Run(t, "backup", "inspect", files[len(files)-1])
+		code, out = harness.RunLockstepd(t, "backup", "inspect", files[len(files)-1])
 		return code == 0 && strings.Contains(out, "Rights: 0 rules, 1 quota, 0 revocations.")
 	})
 	code, out = c.Run(t, "status")
@@ -234,8 +234,8 @@ func TestEmptyNodesWaitBesideTracesOfTheirCluster(t *testing.T) {
 			run("set", "/config", "precious")
 			run("backup", "save", file, "--replace")
 
-			assert.Contains(t, loseAll(), "lockstep backup restore", "the option does not cover the next loss")
-			assert.Contains(t, run("backup", "restore", file, "--node-config", config), "cannot know")
+			assert.Contains(t, loseAll(), "lockstepd backup restore", "the option does not cover the next loss")
+			assert.Contains(t, c.Restore(t, witness.Name, file), "cannot know")
 			restart()
 			assert.Greater(t, token(), second, "a restored cluster")
 			assert.Equal(t, "precious", run("get", "/config"))
@@ -256,7 +256,7 @@ func TestRestoreBringsBackRevokedPasswords(t *testing.T) {
 	run(0, "passwords revoke "+password)
 	node.Kill(t)
 	c.Wipe(t, node)
-	said := run(0, "backup restore "+file+" --keep-leases 1h --node-config "+filepath.Join(c.Data, node.Name, "node.yaml"))
+	said := c.Restore(t, node.Name, file, "--keep-leases", "1h")
 	assert.Contains(t, said, "revoke them again")
 	assert.Contains(t, said, "keep their locks until at most 1h0m0s after")
 	node.Start(t)

@@ -46,7 +46,7 @@ func TestCachesAndFollowersGoBackWithARestore(t *testing.T) {
 
 	node.Kill(t)
 	c.Wipe(t, node)
-	run(0, "backup restore "+file+" --node-config "+filepath.Join(c.Data, node.Name, "node.yaml"))
+	c.Restore(t, node.Name, file)
 	node.Start(t)
 	follower.Line(t, "saved")
 	allHave("saved")

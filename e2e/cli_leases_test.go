@@ -55,6 +55,11 @@ func (s *leaseScene) says(t *testing.T, command string, want int, patterns ...st
 	t.Helper()
 	code, out := s.Run(t, strings.Fields(command)...)
 	assert.Equal(t, want, code, "%s: %s", command, out)
+	assertLeaseOutput(t, command, out, patterns...)
+}
+
+func assertLeaseOutput(t *testing.T, command, out string, patterns ...string) {
+	t.Helper()
 	for _, p := range patterns {
 		assert.Regexp(t, p, out, command)
 	}
@@ -137,10 +142,12 @@ func (s *leaseScene) audit(t *testing.T) {
 func (s *leaseScene) restore(t *testing.T) {
 	l, node, file := s.take(t, "/web/saved", time.Hour), s.Nodes[0], filepath.Join(s.Data, "leases.backup")
 	s.says(t, "backup save "+file, 0)
-	s.says(t, "backup inspect "+file, 0, `, 1 lease,`, `/web/saved .* lease \d+ \(curl\)`, `TIME LEFT\n.* web +curl +1h +1 +(1h|5\dm)`)
+	assertLeaseOutput(t, "backup inspect", harness.MustLockstepd(t, "backup", "inspect", file),
+		`, 1 lease,`, `/web/saved .* lease \d+ \(curl\)`, `TIME LEFT\n.* web +curl +1h +1 +(1h|5\dm)`)
 	node.Kill(t)
 	s.Wipe(t, node)
-	s.says(t, "backup restore "+file+" --node-config "+filepath.Join(s.Data, node.Name, "node.yaml"), 0, `1 lease.* but not extended`)
+	restored := s.Restore(t, node.Name, file)
+	assertLeaseOutput(t, "backup restore", restored, `1 lease.* but not extended`)
 	node.Start(t)
 	s.WaitLeader(t)
 	l = s.Client(t).Lease(l.Secret())

@@ -163,7 +163,7 @@ func clientsGoOnAfterARestore(t *testing.T, all []installedClient) {
 
 	node.Kill(t)
 	c.Wipe(t, node)
-	run(0, "backup restore "+file+" --node-config "+filepath.Join(c.Data, node.Name, "node.yaml"))
+	c.Restore(t, node.Name, file)
 	node.Start(t)
 	for i := range all {
 		saved[i].Line(t, "lost session_expired")

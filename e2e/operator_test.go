@@ -128,7 +128,7 @@ func TestRestoreShowsInBackupsAndHistory(t *testing.T) {
 	c.Wipe(t, n)
 	require.NoError(t, os.MkdirAll(data, 0o700))
 	require.NoError(t, os.Rename(kept, filepath.Join(data, "audit")))
-	ends(t, c, 0, "backup", "restore", dir, "--node-config", filepath.Join(c.Data, "n1", "node.yaml"))
+	c.Restore(t, "n1", dir)
 	n.Start(t)
 	written(2)
 	assert.Regexp(t, "new epoch.*\n.*granted", tells(t, c, "granted", "history", "/deploy"))

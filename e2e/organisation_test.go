@@ -187,7 +187,7 @@ func (o organisation) refusesARestoreWhileItRuns(t *testing.T) {
 	o.Must(t, "backup", "save", o.dir+"/backup")
 	clientScript(t, o.dir, `sed 's|ca.pem|mounted/ca.crt|; s|node.pem|mounted/nodes/tls.crt|; s|node-key.pem|mounted/nodes/tls.key|' `+
 		o.Layout().Config("n1")+` | awk '1; /^tls:/ { print "  nodes: [\"dns:*.locks.example.com\"]" }' > node.yaml`)
-	code, output := o.Run(t, "backup", "restore", o.dir+"/backup", "--node-config", o.dir+"/node.yaml")
+	code, output := harness.RunLockstepd(t, "backup", "restore", o.dir+"/backup", "--config", o.dir+"/node.yaml")
 	assert.NotZero(t, code)
 	assert.Contains(t, output, "n1, n2, n3; if they still have a quorum")
 }

@@ -47,7 +47,7 @@ func TestOperatorManagesPasswords(t *testing.T) {
 	assert.Regexp(t, `2200-01-31T00:00:00Z +anywhere`, run(0, "passwords limit "+id+" --from anywhere"))
 	assert.Contains(t, run(0, "__complete passwords revoke "+id[:2]), id+"\tci builds")
 	run(0, "backup save "+rules+".backup")
-	assert.Contains(t, run(0, "backup inspect "+rules+".backup"), "3 passwords")
+	assert.Contains(t, harness.MustLockstepd(t, "backup", "inspect", rules+".backup"), "3 passwords")
 
 	assert.Contains(t, run(0, "acl revoke ci --before 2200-01-01T00:00:00Z"), "also revokes the password "+id)
 	assert.Contains(t, run(0, "passwords list ci -o json"), `"state": "revoked"`)

@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// Backup writes a backup of the whole cluster to w, in the format that `lockstep backup restore` reads. It contains
+// Backup writes a backup of the whole cluster to w, in the format that `lockstepd backup restore` reads. It contains
 // everything that was acknowledged before the call. The cluster continues to serve meanwhile. A node other than the
 // leader sends the backup, if one can. Backup retries until ctx ends, for at most the client's request timeout, as long
 // as nothing has been written. After an error, discard what was written.

@@ -14,6 +14,7 @@ import (
 
 	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/internal/manual"
+	"lockstep/internal/render"
 	"lockstep/internal/settings"
 	"lockstep/internal/span"
 	"lockstep/internal/suggest"
@@ -36,8 +37,13 @@ func run(args []string, stdout, stderr io.Writer) exits.Code {
 		fmt.Fprintln(stderr, err)
 		return exits.Usage
 	}
-	fmt.Fprintf(stderr, "lockstepd: %v\n", err)
+	notef(stderr, "%s", render.Lines(err.Error()))
 	return codeOf(err)
+}
+
+// notef prints a message. It escapes the arguments, which may come from a file or another node.
+func notef(stderr io.Writer, format string, args ...any) {
+	_ = render.Fprintf(stderr, "lockstepd: "+format+"\n", args...) // there is nowhere to report the failure
 }
 
 func rootCommand(stdout, stderr io.Writer) *cobra.Command {
@@ -57,7 +63,7 @@ directory in use; 78 configuration, certificates or data directory unusable.`,
 		return usagef("%s: %w", cmd.Name(), suggest.Flag(cmd, err))
 	})
 	root.AddCommand(serveCommand(stdout, stderr), healthCommand(stdout, settings.StandardFile), devCommand(stdout), certsCommand(stdout),
-		prestopCommand(stdout), recoverCommand(stdout), manual.Command("lockstepd", version.String()))
+		prestopCommand(stdout), recoverCommand(stdout), backupCommand(stdout, stderr), manual.Command("lockstepd", version.String()))
 	version.AddTo(root, "", noArgs)
 	span.ExtendFlags(root)
 	return root

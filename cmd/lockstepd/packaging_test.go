@@ -49,8 +49,8 @@ func accepts(t *testing.T, line []string) string {
 	return cmd.Flag("config").Value.String()
 }
 
-// validate checks a configuration file together with flags of `lockstepd serve`.
-func validate(t *testing.T, content string, flags ...string) *settings.Loaded {
+// validateConfig checks a configuration file together with flags of `lockstepd serve`.
+func validateConfig(t *testing.T, content string, flags ...string) *settings.Loaded {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "node.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(content), 0o600))
@@ -99,8 +99,8 @@ func TestSystemdUnit(t *testing.T) {
 
 func TestExampleOfTheDebianPackage(t *testing.T) {
 	example := packaged(t, "debian/node.yaml")
-	validate(t, example)
-	all := validate(t, regexp.MustCompile(`(?m)^#(\w|  )`).ReplaceAllString(example, "$1"))
+	validateConfig(t, example)
+	all := validateConfig(t, regexp.MustCompile(`(?m)^#(\w|  )`).ReplaceAllString(example, "$1"))
 	assert.NotEmpty(t, all.Backup.Directory)
 	assert.NotEmpty(t, all.Admin.Token)
 }

@@ -101,7 +101,7 @@ func (d recordedData) restore(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, d.Backup, 0o600))
 	options := oneNode()
 	options.Before = func(c *harness.Cluster) {
-		c.Must(t, "backup", "restore", file, "--members", "config", "--node-config", c.Layout().Config("n1"))
+		c.Restore(t, "n1", file, "--members", "config")
 	}
 	d.check(t, harness.StartCluster(t, options))
 }

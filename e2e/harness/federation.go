@@ -40,3 +40,25 @@ func (c *Cluster) Must(t testing.TB, args ...string) string {
 	require.Zero(t, code, "lockstep %q: %s", args, output)
 	return output
 }
+
+// Restore restores a backup into a stopped node's data directory, and returns the command's output.
+func (c *Cluster) Restore(t testing.TB, node, file string, flags ...string) string {
+	t.Helper()
+	return MustLockstepd(t, append([]string{"backup", "restore", file, "--config", c.Layout().Config(node)}, flags...)...)
+}
+
+// RunLockstepd runs a lockstepd command and waits for it to exit.
+func RunLockstepd(t testing.TB, args ...string) (code int, output string) {
+	t.Helper()
+	p := Start(t, Command{Path: Binary(t, "lockstepd"), Args: args})
+	code = p.Wait(t)
+	return code, p.Output()
+}
+
+// MustLockstepd runs a lockstepd command that has to succeed, and returns its output.
+func MustLockstepd(t testing.TB, args ...string) string {
+	t.Helper()
+	code, output := RunLockstepd(t, args...)
+	require.Zero(t, code, "lockstepd %q: %s", args, output)
+	return output
+}

@@ -145,7 +145,7 @@ func loseAllVolumes(t *testing.T, r *release) {
 	r.run("lockstep lock /persistent --persistent -- lockstep fail || [ $? = 64 ]")
 	r.run(`kubectl create --filename - <<< '{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: offsite},
 		spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}'`)
-	r.await(`$LOCKSTEP_E2E_BIN/lockstep backup inspect $(volume_of backups-lockstep-1) | grep /persistent`)
+	r.await(`$LOCKSTEP_E2E_BIN/lockstepd backup inspect $(volume_of backups-lockstep-1) | grep /persistent`)
 	r.run("cp $(volume_of backups-lockstep-1)/*.backup $(volume_of offsite)")
 	epoch := w.holder.Home().Epoch()
 

@@ -204,7 +204,8 @@ func TestMissingDirectoryIsReportedAtOnce(t *testing.T) {
 func TestScheduledBackupsDoNotFillTheDisk(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		last := run(t, &Schedule{Directory: dir, Series: "x", Every: time.Hour, Keep: 1, MinFree: 1 << 60, Free: disk.Free, Source: state}, 2*time.Hour)
+		s := &Schedule{Directory: dir, Series: "x", Every: time.Hour, Keep: 1, MinFree: 1 << 60, Free: disk.Free, Source: state}
+		last := run(t, s, 2*time.Hour)
 		assert.Contains(t, last.GetProblem(), "free some space")
 	})
 	assert.Empty(t, names(t, dir))

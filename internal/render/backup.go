@@ -13,7 +13,7 @@ import (
 	"lockstep/nodes/backup"
 )
 
-// Backup is the output of `lockstep backup inspect`.
+// Backup is the output of `lockstepd backup inspect`.
 type Backup struct {
 	File     string          `json:"file"`
 	Bytes    int64           `json:"bytes"`

@@ -4,8 +4,10 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -274,6 +276,24 @@ func TestPackagesImportWhatTheRulesAllow(t *testing.T) {
 	for _, r := range rules {
 		if r.folder != "internal/probe" && r.folder != "nodes/group/expiry" {
 			require.Positive(t, seen[r.folder], "no import seen in %s: the test looks at the wrong place", r.folder)
+		}
+	}
+}
+
+// The CLI is installed on every client machine. Commands that open a data directory belong to lockstepd.
+func TestCLIDoesNotLinkTheServer(t *testing.T) {
+	chdirToRoot(t)
+	list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-f", `{{.ImportPath}} {{join .Imports " "}}`, "./cmd/lockstep")
+	out, err := list.Output()
+	require.NoError(t, err)
+	require.Contains(t, string(out), "\nlockstep/client ")
+	server := regexp.MustCompile(`hashicorp/raft|bbolt|^lockstep/nodes$|^lockstep/nodes/(serve|group|disk)(/|$)`)
+	for line := range strings.Lines(string(out)) {
+		packages := strings.Fields(line)
+		for _, imported := range packages[1:] {
+			if server.MatchString(imported) && !server.MatchString(packages[0]) {
+				t.Errorf("cmd/lockstep links %s through %s", imported, packages[0])
+			}
 		}
 	}
 }

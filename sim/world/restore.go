@@ -22,7 +22,7 @@ import (
 // keepLeases is the operator's --keep-leases. It lies between the workload's lease TTLs.
 const keepLeases = time.Second
 
-// Restore implements fault.Exchanges. It does what an operator does with `lockstep backup`, without
+// Restore implements fault.Exchanges. It does what an operator does with `lockstepd backup`, without
 // taking any time.
 func (w *World) Restore(r fault.Restoration) error {
 	w.mu.Lock()

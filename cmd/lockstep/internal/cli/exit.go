@@ -123,9 +123,7 @@ var generalExits = []exitRule{
 	{client.ReasonVersion, ExitUnavailable, "compare `lockstep version` with `lockstepd version` on each node; " +
 		"docs/run.md says how to upgrade"},
 	{ErrConfig, ExitUsage, ""},
-	{backup.ErrForeign, ExitUsage, "name a file that \"lockstep backup save\" or a node has written"},
 	{backup.ErrVersion, ExitUsage, ""},
-	{backup.ErrDamaged, ExitFailure, "use another backup; nothing was changed"},
 	{client.ErrInvalid, ExitUsage, ""},
 	{client.ReasonTooStale, ExitUnavailable, "allow an older answer with --stale, or omit --stale"},
 	{client.ReasonNewEpoch, ExitUnavailable, "the cluster was restored from a backup, which ended all sessions; run the command again"},

@@ -23,7 +23,7 @@ func historyActions() []string {
 	return []string{
 		"granted", "converted", "released", "expired", "revoking", "revoked", "broken", "key-dropped", "left-locked",
 		"value-set", "value-cleared", "policy-set", "rights-set", "routes-set",
-		"session-opened", "session-taken-over", "session-ended", "session-expired", "lease-queued",
+		"session-opened", "session-ended", "session-expired", "lease-queued",
 		"members-changed", "backup-sent", "refused", "connection-refused",
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"time"
 
@@ -18,8 +17,6 @@ import (
 	"lockstep/internal/phrase"
 	"lockstep/internal/render"
 	"lockstep/internal/suggest"
-	"lockstep/nodes/backup"
-	"lockstep/nodes/disk/offline"
 )
 
 func backupCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -27,27 +24,23 @@ func backupCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:        "backup",
 		Aliases:    []string{"snapshot"}, // as in etcdctl
 		SuggestFor: []string{"backups", "dump", "snapshots", "export"},
-		Short:      "Back up the cluster, inspect a backup, or restore one",
+		Short:      "Back up the running cluster",
 		Long: `Backs up the whole state of the cluster: locks, values, sessions, policies and rights. The cluster
 keeps serving clients. A node can also write scheduled backups: see backup.directory in its
 configuration.
 
-After a restore, the cluster begins a new epoch: fencing tokens continue above all earlier ones,
-and the clients' old sessions end. docs/repair.md has the steps.`,
-		Example: `  lockstep backup save /var/backups/lockstep/
-  lockstep backup inspect orders-20260501T030000Z.backup
-  lockstep backup restore orders-20260501T030000Z.backup --node-config /etc/lockstep/node.yaml`,
-		Args: suggest.NoSubcommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+To inspect or restore a backup, or to back up a stopped node, use "lockstepd backup".`,
+		Example: `  lockstep backup save /var/backups/lockstep/`,
+		Args:    suggest.NoSubcommand,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(saveCommand(conn, out), inspectCommand(out), restoreCommand(out))
+	cmd.AddCommand(saveCommand(conn, out))
 	return cmd
 }
 
 type saveFlags struct {
 	replace bool
 	keep    int
-	from    string
 }
 
 func saveCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -61,24 +54,16 @@ time; with --keep, older backups of the cluster are removed there. "-" writes to
 
 Only its owner can read the file, because it contains the values of all locks.
 
-With --from, the backup comes from the data directory of a stopped node. This is the last resort
-when a majority of the nodes is lost. It contains the newest snapshot of the node and its whole
-log. The last entries may never have been acknowledged to a client, and other nodes may have newer
-ones: make a backup from each disk that is left, and restore the one with the highest term and log
-index.
-
 Exit codes: 0 the backup is complete, 69 no node could send it.`,
 		Example: `  lockstep backup save /var/backups/lockstep/ --keep 14     # from cron
   lockstep backup save before-upgrade.backup
-  lockstep backup save - | ssh backup1 'cat > orders.backup'
-  lockstep backup save last-resort.backup --from /var/lib/lockstep`,
+  lockstep backup save - | ssh backup1 'cat > orders.backup'`,
 		Args: cli.ExactArgs("FILE"),
 	}
 	format := render.OutputFlag(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&f.replace, "replace", false, "replace FILE if it exists")
 	flags.IntVar(&f.keep, "keep", 0, "with a DIRECTORY: keep only this many backups of the cluster (default: all)")
-	flags.StringVar(&f.from, "from", "", "data `directory` of a stopped node, instead of the running cluster")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		to := args[0]
 		info, err := os.Stat(to)
@@ -89,24 +74,15 @@ Exit codes: 0 the backup is complete, 69 no node could send it.`,
 		case to == "-" && cli.IsTerminal(out.Stdout):
 			return cli.Usagef("lockstep backup save: standard output is a terminal: redirect it, or name a file")
 		}
-		var cluster string
-		var write func(io.Writer) error
-		if f.from != "" {
-			cluster, write, err = readStoppedNode(f.from)
-			if err != nil {
-				return err
-			}
-		} else {
-			c, err := conn.Open(cmd.Context())
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			cluster, write = c.Home().Name(), func(w io.Writer) error {
-				progress := &progressWriter{to: w, out: out, terminal: cli.IsTerminal(out.Stderr), began: time.Now()}
-				defer progress.end()
-				return admin.New(c).Backup(cmd.Context(), progress)
-			}
+		c, err := conn.Open(cmd.Context())
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		write := func(w io.Writer) error {
+			progress := &progressWriter{to: w, out: out, terminal: cli.IsTerminal(out.Stderr), began: time.Now()}
+			defer progress.end()
+			return admin.New(c).Backup(cmd.Context(), progress)
 		}
 		if to == "-" {
 			return write(out.Stdout)
@@ -114,7 +90,7 @@ Exit codes: 0 the backup is complete, 69 no node could send it.`,
 		now := time.Now()
 		var saved backups.Saved
 		if directory {
-			saved, err = backups.Add(to, cluster, now, write)
+			saved, err = backups.Add(to, c.Home().Name(), now, write)
 		} else {
 			saved, err = backups.Save(to, f.replace, write)
 		}
@@ -130,29 +106,11 @@ Exit codes: 0 the backup is complete, 69 no node could send it.`,
 			err = render.Fprintf(out.Stdout, "Saved %s\n", render.BackupLine(saved.File, saved.Bytes, saved.Backup, time.Now()))
 		}
 		if f.keep > 0 && err == nil {
-			_, err = backups.Prune(to, cluster, saved.Backup.ClusterID, f.keep, now)
+			_, err = backups.Prune(to, c.Home().Name(), saved.Backup.ClusterID, f.keep, now)
 		}
 		return err
 	}
 	return cmd
-}
-
-// readStoppedNode reads the data directory of a stopped node. write writes it as a backup.
-func readStoppedNode(directory string) (cluster string, write func(io.Writer) error, err error) {
-	have, err := offline.Read(directory, slog.New(slog.DiscardHandler))
-	if err != nil {
-		return "", nil, directoryError(err)
-	}
-	view := have.Engine.View()
-	h := backup.Header{
-		Cluster: have.Identity.Cluster, Node: have.Identity.Node, Version: "offline", Offline: true,
-		Index: have.Index, Term: have.Term, Saved: have.Saved.UTC().Truncate(time.Second),
-	}
-	for _, s := range have.End.Servers {
-		h.Members = append(h.Members, backup.Member{Node: s.Node, Address: s.Address, Voter: s.Voter})
-	}
-	h.Describe(view)
-	return h.Cluster, func(w io.Writer) error { return backup.Write(w, h, view) }, nil
 }
 
 // progressWriter is a writer that periodically prints how many bytes have been written.

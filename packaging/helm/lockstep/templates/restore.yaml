@@ -35,17 +35,16 @@ spec:
         - name: restore
           {{- include "lockstep.container" . | nindent 10 }}
           command:
+            - /usr/bin/lockstepd
             {{- if $restore.claim }}
-            - /usr/bin/lockstep
             - backup
             - restore
             - {{ printf "/backups/%s" $restore.path | quote }}
             - --members=config
             {{- else }}
-            - /usr/bin/lockstepd
             - recover
-            - --config=/etc/lockstep/node.yaml
             {{- end }}
+            - --config=/etc/lockstep/node.yaml
             - --node={{ $pod }}
             - --advertise={{ $pod }}.{{ include "lockstep.nodesHost" . }}:7411
           args: {{ toJson $restore.flags }}

@@ -1,9 +1,8 @@
 //go:build unix
 
-package operate
+package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -11,8 +10,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"math"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,8 +19,6 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/backups"
 	"lockstep/internal/render"
 	"lockstep/internal/settings"
 	"lockstep/internal/survivors"
@@ -33,6 +28,7 @@ import (
 	"lockstep/nodes/disk/offline"
 	"lockstep/nodes/group/epoch"
 	"lockstep/transport/certs"
+	"lockstep/transport/clocks/system"
 )
 
 // errDirectory is returned if the data directory of a node cannot be used.
@@ -40,60 +36,6 @@ var errDirectory = errors.New("the data directory cannot be used")
 
 // errOldCluster is returned if nodes of the cluster that a restore would replace are still running.
 var errOldCluster = errors.New("nodes of the old cluster are still running")
-
-// inspectRows is how many rows of each kind `lockstep backup inspect` prints.
-const inspectRows = 100
-
-func inspectCommand(out cli.Output) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "inspect FILE | DIRECTORY | -",
-		Short: "Verify a backup and show what it contains",
-		Long: `Reads the whole backup, verifies its checksum, and shows its cluster, time, locks, sessions, leases
-and rules. It needs no running cluster. In a DIRECTORY, it reads the newest backup. "-" reads from
-standard input.
-
-With -o json, "acl" has all rights, quotas and revocations, as "lockstep acl load" reads them.`,
-		Example: `  lockstep backup inspect orders.backup
-  lockstep backup inspect orders.backup -o json | jq -r '.locks[].path'
-  lockstep backup inspect orders.backup -o json | jq .acl | lockstep acl load - --dry-run`,
-		Args: cli.ExactArgs("FILE"),
-	}
-	format := render.OutputFlag(cmd)
-	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		saved, state, err := readBackup(args[0])
-		if err != nil {
-			return err
-		}
-		contents := render.NewBackup(saved.File, saved.Bytes, saved.Backup, state.Engine.View())
-		return render.WriteBackup(out.Stdout, *format, contents, inspectRows, time.Now())
-	}
-	return cmd
-}
-
-// readBackup reads and verifies a backup file. For a directory, it reads the newest backup there.
-func readBackup(file string) (saved backups.Saved, s epoch.State, err error) {
-	if info, unknown := os.Stat(file); unknown == nil && info.IsDir() {
-		file, err = backups.Newest(file)
-		if err != nil {
-			return saved, s, err
-		}
-	}
-	in := os.Stdin
-	if file != "-" {
-		in, err = os.Open(file)
-		if err != nil {
-			return saved, s, err
-		}
-		defer in.Close()
-	}
-	counted := &io.LimitedReader{R: bufio.NewReaderSize(in, 256<<10), N: math.MaxInt64} // a pipe has no size
-	h, state, err := backup.Read(counted)
-	if err != nil {
-		return saved, s, fmt.Errorf("%s: %w", file, err)
-	}
-	saved = backups.Saved{File: file, Bytes: math.MaxInt64 - counted.N, Backup: h}
-	return saved, epoch.State{Engine: state, Index: h.Index, Term: h.Term, Saved: h.Saved}, nil
-}
 
 type restoreFlags struct {
 	config, members string
@@ -128,16 +70,16 @@ func (f *restoreFlags) membersOf(s *settings.Loaded, h backup.Header) (map[strin
 		if f.rename || maps.Equal(configured, saved) {
 			return configured, nil
 		}
-		return nil, cli.Usagef("lockstep backup restore: which members should the restored cluster have?\n"+
+		return nil, usagef("backup restore: which members should the restored cluster have?\n"+
 			"  --members %s  %s\n  --members %s  %s, as in %s",
-			fromBackup, addresses(saved), fromConfig, addresses(configured), f.config)
+			fromBackup, formatMembers(saved), fromConfig, formatMembers(configured), f.config)
 	default:
-		return nil, cli.Usagef("lockstep backup restore: --members %s: want %s or %s", f.members, fromBackup, fromConfig)
+		return nil, usagef("backup restore: --members %s: want %s or %s", f.members, fromBackup, fromConfig)
 	}
 }
 
-// addresses returns the members with their addresses.
-func addresses(members map[string]string) string {
+// formatMembers returns the members with their addresses.
+func formatMembers(members map[string]string) string {
 	var all []string
 	for _, node := range slices.Sorted(maps.Keys(members)) {
 		all = append(all, node+" at "+members[node])
@@ -145,7 +87,7 @@ func addresses(members map[string]string) string {
 	return strings.Join(all, ", ")
 }
 
-func restoreCommand(out cli.Output) *cobra.Command {
+func backupRestoreCommand(stdout, stderr io.Writer) *cobra.Command {
 	var f restoreFlags
 	s := settings.New()
 	cmd := &cobra.Command{
@@ -169,27 +111,27 @@ and rights stay.
 The new tokens depend on the clock of this machine. They can be too low only if this backup was
 restored before, on a machine whose clock was ahead, and the audit log of that time is not in the
 data directory. Then name the highest token that any resource has seen with --above-token.`,
-		Example: `  lockstep backup restore orders.backup --node-config /etc/lockstep/node.yaml
-  lockstep backup restore orders.backup --node-config staging.yaml --rename`,
-		Args: cli.ExactArgs("FILE"),
+		Example: `  lockstepd backup restore orders.backup --config /etc/lockstep/node.yaml
+  lockstepd backup restore orders.backup --config staging.yaml --rename`,
+		Args: rangeArgs(1, 1, "FILE"),
 	}
 	format := render.OutputFlag(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&f.config, "node-config", settings.StandardFile, "configuration `file` of the node, as for \"lockstepd serve\"")
+	flags.StringVar(&f.config, "config", settings.StandardFile, "configuration `file` of the node, as for \"lockstepd serve\"")
 	for _, option := range []string{"node", "advertise"} { // several nodes may share a configuration file without them
 		flags.AddFlag(s.Flags.Lookup(option))
 	}
 	flags.StringVar(&f.members, "members", "", "`list` to take the members from, if they differ: backup or config")
-	_ = cmd.RegisterFlagCompletionFunc("members", cli.OneOf(fromBackup, fromConfig))
+	_ = cmd.RegisterFlagCompletionFunc("members", cobra.FixedCompletions([]string{fromBackup, fromConfig}, cobra.ShellCompDirectiveNoFileComp))
 	flags.BoolVar(&f.rename, "rename", false, "allow a backup of a cluster with another name")
 	flags.Uint64Var(&f.above, "above-token", 0, "begin above this fencing `token`")
 	keepLeases := settings.KeepLeasesFlag(flags)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := s.ReadFile(f.config); err != nil {
-			return fmt.Errorf("%w: %w; specify the file with --node-config", cli.ErrConfig, err)
+			return fmt.Errorf("%w; specify the file with --config", err)
 		}
 		if err := s.Validate(); err != nil {
-			return fmt.Errorf("%w: %w", cli.ErrConfig, err)
+			return err
 		}
 		quiet := slog.New(slog.DiscardHandler)
 		if isNodeRunning(s.Data) {
@@ -197,7 +139,7 @@ data directory. Then name the highest token that any resource has seen with --ab
 				errDirectory, disk.ErrNotEmpty, s.Data, replaceHint)
 		}
 		if err := offline.CheckUnused(s.Data, quiet); err != nil { // before a long file is read
-			return directoryError(err)
+			return offlineDirectoryError(err)
 		}
 		_, missing := os.Stat(s.Data)
 		saved, state, err := readBackup(args[0])
@@ -206,12 +148,12 @@ data directory. Then name the highest token that any resource has seen with --ab
 		}
 		h := saved.Backup
 		if h.Cluster != s.Cluster && !f.rename {
-			return cli.Usagef("lockstep backup restore: %s is a backup of cluster %q, and %s names cluster %q: correct one of them, or add --rename",
+			return usagef("backup restore: %s is a backup of cluster %q, and %s names cluster %q: correct one of them, or add --rename",
 				saved.File, h.Cluster, f.config, s.Cluster)
 		}
 		table := state.Engine.Routes()
 		if table != nil && table.Cluster != s.Cluster {
-			return cli.Usagef("lockstep backup restore: cluster %s belongs to federation %s, and would serve no path under another name: "+
+			return usagef("backup restore: cluster %s belongs to federation %s, and would serve no path under another name: "+
 				"restore it as %[1]s", table.Cluster, table.Federation)
 		}
 		members, err := f.membersOf(s, h)
@@ -219,38 +161,38 @@ data directory. Then name the highest token that any resource has seen with --ab
 			return err
 		}
 		if h.Cluster == s.Cluster {
-			if err := checkClusterStopped(cmd.Context(), out, s, h, members); err != nil {
+			if err := checkClusterStopped(cmd.Context(), stderr, s, h, members); err != nil {
 				return err
 			}
 		}
 		state.Later, _ = auditlog.LastEntry(s.AuditDirectory())
 		begun, err := offline.Create(s.Data, state, epoch.Config{
 			Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), AboveToken: f.above, KeepLeases: *keepLeases,
-			Rand: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
+			Rand: system.Rand(),
 		}, quiet)
 		if err != nil {
-			return directoryError(err)
+			return offlineDirectoryError(err)
 		}
 		time.Sleep(time.Second) // another restore of this backup must get tokens of its own: see epoch.Next
 		switch {
 		case table != nil:
-			defer out.Notef("the cluster belongs to federation %s, and SERVES NO PATH until you confirm its routes. When it runs: "+
-				"lockstep routes sync --from CLUSTER, with a cluster that was not restored; see docs/scaling.md", table.Federation)
+			defer notef(stderr, "the cluster belongs to federation %s, and SERVES NO PATH until you confirm its routes. "+
+				"When it runs: lockstep routes sync --from CLUSTER, with a cluster that was not restored; see docs/scaling.md", table.Federation)
 		case s.Federation != "":
-			defer out.Notef("the backup is older than federation %s, and the cluster SERVES NO PATH until you confirm its routes. When it runs: "+
-				"lockstep routes add %s, at another cluster; see docs/scaling.md", s.Federation, s.AdvertiseAddress())
+			defer notef(stderr, "the backup is older than federation %s, and the cluster SERVES NO PATH until you confirm its routes. "+
+				"When it runs: lockstep routes add %s, at another cluster; see docs/scaling.md", s.Federation, s.AdvertiseAddress())
 		}
 		if *format != render.Table {
-			return render.Document(out.Stdout, *format, struct {
+			return render.Document(stdout, *format, struct {
 				epoch.Begun
 				Node      string        `json:"node"`
 				Directory string        `json:"directory"`
 				Backup    backup.Header `json:"backup"`
 			}{begun, s.Node, s.Data, h})
 		}
-		err = render.Fprintf(out.Stdout, "%s", render.Lines(restoredText(s, h, begun, *keepLeases, members)))
+		err = render.Fprintf(stdout, "%s", render.Lines(restoredText(s, h, begun, *keepLeases, members)))
 		if err == nil && missing != nil && os.Geteuid() == 0 {
-			err = render.Fprintf(out.Stdout, "\n%s is new and belongs to root. If the node runs as another user: chown -R USER %s\n", s.Data, s.Data)
+			err = render.Fprintf(stdout, "\n%s is new and belongs to root. If the node runs as another user: chown -R USER %s\n", s.Data, s.Data)
 		}
 		return err
 	}
@@ -258,12 +200,12 @@ data directory. Then name the highest token that any resource has seen with --ab
 }
 
 // checkClusterStopped returns an error if a node of the old cluster is still running, because clients would keep using it.
-func checkClusterStopped(ctx context.Context, out cli.Output, s *settings.Loaded, h backup.Header, members map[string]string) error {
+func checkClusterStopped(ctx context.Context, stderr io.Writer, s *settings.Loaded, h backup.Header, members map[string]string) error {
 	addresses := maps.Clone(members)
 	for _, m := range h.Members {
 		addresses[m.Node] = m.Address
 	}
-	run, err := survivors.Find(ctx, "lockstep backup restore", s.Cluster, func() (*certs.Credentials, error) {
+	run, err := survivors.Find(ctx, "lockstepd backup restore", s.Cluster, func() (*certs.Credentials, error) {
 		files, err := s.TLS.Read()
 		if err != nil {
 			return nil, err
@@ -279,7 +221,7 @@ func checkClusterStopped(ctx context.Context, out cli.Output, s *settings.Loaded
 	}, addresses)
 	switch {
 	case err != nil: // the node may get its certificate after its data
-		out.Notef("could not check whether nodes of the old cluster are still running: %s", cli.Message(err))
+		notef(stderr, "could not check whether nodes of the old cluster are still running: %s", err.Error())
 		return nil
 	case len(run) > 0:
 		return fmt.Errorf("%w: %s; if they still have a quorum, do not restore (lockstep status); otherwise stop them first",
@@ -324,8 +266,8 @@ func isNodeRunning(directory string) bool {
 	return errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB), unix.EWOULDBLOCK)
 }
 
-// directoryError says what to do about a data directory that cannot be used.
-func directoryError(err error) error {
+// offlineDirectoryError says what to do about a data directory that cannot be used.
+func offlineDirectoryError(err error) error {
 	next := ""
 	switch {
 	case errors.Is(err, disk.ErrNotEmpty):

@@ -1,0 +1,171 @@
+//go:build unix
+
+package main
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"math"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"lockstep/internal/backups"
+	"lockstep/internal/render"
+	"lockstep/internal/suggest"
+	"lockstep/nodes/backup"
+	"lockstep/nodes/disk/offline"
+	"lockstep/nodes/group/epoch"
+)
+
+func backupCommand(stdout, stderr io.Writer) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "backup",
+		SuggestFor: []string{"snapshot", "restore"},
+		Short:      "Inspect or restore a backup, or back up a stopped node",
+		Long: `Works with backup files and data directories, without a running cluster. To back up a running
+cluster, use "lockstep backup save".
+
+After a restore, the cluster begins a new epoch: fencing tokens continue above all earlier ones,
+and the clients' old sessions end. docs/repair.md has the steps.`,
+		Example: `  lockstepd backup inspect orders-20260501T030000Z.backup
+  lockstepd backup restore orders-20260501T030000Z.backup --config /etc/lockstep/node.yaml`,
+		Args: suggest.NoSubcommand,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(backupSaveCommand(stdout), backupInspectCommand(stdout), backupRestoreCommand(stdout, stderr))
+	return cmd
+}
+
+func backupSaveCommand(stdout io.Writer) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "save FILE | DIRECTORY | - --from DATA",
+		Short: "Write a backup from a stopped node's data directory",
+		Long: `Writes a stopped node's newest snapshot and its whole log to FILE. This is the last resort when a
+majority of the nodes is lost. The last entries may never have been acknowledged to a client, and
+other nodes may have newer ones: back up each remaining disk, and restore the backup with the
+highest term and log index.
+
+The file appears only when it is complete and verified, and only its owner can read it. In a
+DIRECTORY, it is named after the cluster and the time. "-" writes to standard output.`,
+		Example: `  lockstepd backup save last-resort.backup --from /var/lib/lockstep`,
+		Args:    rangeArgs(1, 1, "FILE"),
+	}
+	format := render.OutputFlag(cmd)
+	replace := cmd.Flags().Bool("replace", false, "replace FILE if it exists")
+	from := cmd.Flags().String("from", "", "data `directory` of a stopped node (required)")
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		to := args[0]
+		if *from == "" {
+			return usagef("backup save: --from is missing; to back up a running cluster, use `lockstep backup save`")
+		}
+		if f, ok := stdout.(*os.File); ok && to == "-" && term.IsTerminal(int(f.Fd())) {
+			return usagef("backup save: standard output is a terminal: redirect it, or name a file")
+		}
+		cluster, write, err := readStoppedNode(*from)
+		if err != nil {
+			return err
+		}
+		if to == "-" {
+			return write(stdout)
+		}
+		var saved backups.Saved
+		if info, statErr := os.Stat(to); statErr == nil && info.IsDir() {
+			saved, err = backups.Add(to, cluster, time.Now(), write)
+		} else {
+			saved, err = backups.Save(to, *replace, write)
+		}
+		switch {
+		case errors.Is(err, backups.ErrExists):
+			return usagef("backup save: %w: choose another name, or add --replace", err)
+		case err != nil:
+			return err
+		case *format != render.Table:
+			return render.Document(stdout, *format, saved)
+		}
+		return render.Fprintf(stdout, "Saved %s\n", render.BackupLine(saved.File, saved.Bytes, saved.Backup, time.Now()))
+	}
+	return cmd
+}
+
+// readStoppedNode reads the data directory of a stopped node. write writes it as a backup.
+func readStoppedNode(directory string) (cluster string, write func(io.Writer) error, err error) {
+	have, err := offline.Read(directory, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return "", nil, offlineDirectoryError(err)
+	}
+	view := have.Engine.View()
+	h := backup.Header{
+		Cluster: have.Identity.Cluster, Node: have.Identity.Node, Version: "offline", Offline: true,
+		Index: have.Index, Term: have.Term, Saved: have.Saved.UTC().Truncate(time.Second),
+	}
+	for _, s := range have.End.Servers {
+		h.Members = append(h.Members, backup.Member{Node: s.Node, Address: s.Address, Voter: s.Voter})
+	}
+	h.Describe(view)
+	return h.Cluster, func(w io.Writer) error { return backup.Write(w, h, view) }, nil
+}
+
+// inspectRows is how many rows of each kind `lockstepd backup inspect` prints.
+const inspectRows = 100
+
+func backupInspectCommand(stdout io.Writer) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "inspect FILE | DIRECTORY | -",
+		Short: "Verify a backup and show what it contains",
+		Long: `Reads the whole backup, verifies its checksum, and shows its cluster, time, locks, sessions, leases
+and rules. It needs no running cluster. In a DIRECTORY, it reads the newest backup. "-" reads from
+standard input.
+
+With -o json, "acl" has all rights, quotas and revocations, as "lockstep acl load" reads them.`,
+		Example: `  lockstepd backup inspect orders.backup
+  lockstepd backup inspect orders.backup -o json | jq -r '.locks[].path'
+  lockstepd backup inspect orders.backup -o json | jq .acl | lockstep acl load - --dry-run`,
+		Args: rangeArgs(1, 1, "FILE"),
+	}
+	format := render.OutputFlag(cmd)
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		saved, state, err := readBackup(args[0])
+		if err != nil {
+			return err
+		}
+		contents := render.NewBackup(saved.File, saved.Bytes, saved.Backup, state.Engine.View())
+		return render.WriteBackup(stdout, *format, contents, inspectRows, time.Now())
+	}
+	return cmd
+}
+
+// readBackup reads and verifies a backup file. For a directory, it reads the newest backup there.
+func readBackup(file string) (saved backups.Saved, s epoch.State, err error) {
+	if info, unknown := os.Stat(file); unknown == nil && info.IsDir() {
+		file, err = backups.Newest(file)
+		if err != nil {
+			return saved, s, err
+		}
+	}
+	in := os.Stdin
+	if file != "-" {
+		in, err = os.Open(file)
+		if err != nil {
+			return saved, s, err
+		}
+		defer in.Close()
+	}
+	counted := &io.LimitedReader{R: bufio.NewReaderSize(in, 256<<10), N: math.MaxInt64} // a pipe has no size
+	h, state, err := backup.Read(counted)
+	switch {
+	case errors.Is(err, backup.ErrForeign), errors.Is(err, backup.ErrVersion):
+		return saved, s, usagef("%s: %w", file, err)
+	case errors.Is(err, backup.ErrDamaged):
+		return saved, s, fmt.Errorf("%s: %w; nothing was changed, use another backup", file, err)
+	case err != nil:
+		return saved, s, fmt.Errorf("%s: %w", file, err)
+	}
+	saved = backups.Saved{File: file, Bytes: math.MaxInt64 - counted.N, Backup: h}
+	return saved, epoch.State{Engine: state, Index: h.Index, Term: h.Term, Saved: h.Saved}, nil
+}
