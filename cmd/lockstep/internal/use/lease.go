@@ -78,6 +78,9 @@ func acquireLease(ctx context.Context, w *waitMonitor, locks []client.LockReques
 		if errors.Is(err, client.ErrOutcomeUnknown) {
 			warnNotWithdrawn(w.out, f.ttl)
 		}
+		if e, ok := errors.AsType[*client.Error](err); ok && isTaken(err) && errors.Is(err, client.ErrTimeout) {
+			e.Detail = "" // the server suggests retrying with a new secret, which only API callers choose
+		}
 		return lease, err
 	}
 	lease, err := requestLocks(withInheritedSpan(ctx), w.out, w, send, f)
