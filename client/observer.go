@@ -53,12 +53,17 @@ func (s *Session) observeChangeLocked() {
 	}
 }
 
-func init() {
-	traffic.CredentialOf = func(session any) traffic.Credential {
-		s := session.(*Session)
-		return traffic.Credential{Session: uint64(s.id), Secret: s.secret, Cluster: string(s.cluster.origin())}
-	}
-	traffic.Abandon = func(session any) {
-		session.(*Session).over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
-	}
+// hooksHandle gives the embedded field an unexported name.
+type hooksHandle = traffic.SessionHandle
+
+// sessionHooks implements traffic.SessionHooks.
+type sessionHooks struct{ session *Session }
+
+func (h sessionHooks) Credential() traffic.Credential {
+	s := h.session
+	return traffic.Credential{Session: uint64(s.id), Secret: s.secret, Cluster: string(s.cluster.origin())}
+}
+
+func (h sessionHooks) Abandon() {
+	h.session.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
 }

@@ -85,6 +85,7 @@ func (o sessionOptions) check() error {
 func (c *Cluster) newOpening(secret []byte) *opening {
 	s := &Session{cluster: c, link: c.leastLoadedLink(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
 	s.feed.session = s
+	s.hooksHandle = traffic.NewSessionHandle(sessionHooks{s})
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	o := &opening{query: newQuery("open session", ""), opens: s}
 	o.handler = o

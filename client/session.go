@@ -14,6 +14,8 @@ import (
 
 // Session holds locks for as long as its background heartbeats reach the service. It is safe for concurrent use.
 type Session struct {
+	hooksHandle
+
 	cluster *Cluster
 	link    *link
 	id      SessionID

@@ -76,6 +76,7 @@ var rules = []rule{
 	{"internal/procgroup", []string{}, "it starts any program"},
 	{"chaos/process", []string{
 		"chaos/...", "client/...", "transport/...", "api/...", "internal/probe", "linearizability/...", "internal/procgroup", "internal/launch",
+		"internal/traffic",
 	}, "it starts commands and imports none"},
 	{"chaos/random", []string{}, "a random stream depends on the seed alone"},
 	{"chaos/field", []string{"chaos/random"}, "it prints and parses values of any meaning"},

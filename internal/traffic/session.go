@@ -8,11 +8,28 @@ type Credential struct {
 	Cluster string `json:"cluster,omitempty"`
 }
 
-// Fault injection hooks, set by package client. Their argument must be a *client.Session, which
-// this package cannot import.
-var (
-	// CredentialOf returns the session's credential.
-	CredentialOf func(session any) Credential
-	// Abandon invalidates the session and stops its heartbeats without notifying the service.
-	Abandon func(session any)
-)
+// SessionHooks lets fault injection reach into a session.
+type SessionHooks interface {
+	Credential() Credential
+	Abandon()
+}
+
+// SessionHandle is embedded in client.Session. Its only method is unexported, so it adds nothing
+// to the public API.
+type SessionHandle struct{ hooks SessionHooks }
+
+// NewSessionHandle returns a handle that holds hooks.
+func NewSessionHandle(hooks SessionHooks) SessionHandle { return SessionHandle{hooks} }
+
+func (h *SessionHandle) sessionHooks() SessionHooks { return h.hooks }
+
+// Session is a type that embeds a [SessionHandle].
+type Session interface{ sessionHooks() SessionHooks }
+
+var _ Session = (*SessionHandle)(nil)
+
+// CredentialOf returns the session's credential.
+func CredentialOf(s Session) Credential { return s.sessionHooks().Credential() }
+
+// Abandon invalidates the session and stops its heartbeats without notifying the service.
+func Abandon(s Session) { s.sessionHooks().Abandon() }
