@@ -38,6 +38,7 @@ var habits = []habit{
 	{"library", 2, (*burst).useLibrary},
 	{"lister", 2, (*burst).list},
 	{"watcher", 2, (*burst).watch},
+	{"reopener", 1, (*burst).reopen},
 	{"sleeper", 1, (*burst).sleep},
 	{"bursts", 2, (*burst).gather},
 	{"converter", 2, (*burst).convert},
@@ -425,4 +426,12 @@ func (c *burst) sleep(r *rand.Rand) Action {
 		return withDefaults(new(Idle))
 	}
 	return c.acquire(r)
+}
+
+// reopen replaces the worker's session about as often as it acquires a lock.
+func (c *burst) reopen(r *rand.Rand) Action {
+	if random.OneIn(r, 2) {
+		return c.acquire(r)
+	}
+	return random.Pick[Action](r, withDefaults(new(OpenSession)), new(EndSession))
 }
