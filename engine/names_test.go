@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
 func TestEveryValueHasAName(t *testing.T) {
@@ -15,11 +17,14 @@ func TestEveryValueHasAName(t *testing.T) {
 		assert.False(t, seen[set+name], "%s: %s", set, name)
 		seen[set+name] = true
 	}
-	for k := KindBecomeLeader; k <= KindSetValue; k++ {
-		check("command ", k.String())
+	// Commands, events and reasons have gaps in their numbers.
+	for _, c := range everyCommand() {
+		assert.NotContains(t, c.Kind().String(), "unknown ")
 	}
-	for k := EventLeadershipBegan; k <= EventValueCleared; k++ {
-		check("event ", k.String())
+	for number := range lockstepv1.EventKind_name {
+		if number != 0 {
+			check("event ", EventKind(number).String())
+		}
 	}
 	for r := EndReleased; r <= EndGrantGone; r++ {
 		check("end ", r.String())
@@ -31,6 +36,9 @@ func TestEveryValueHasAName(t *testing.T) {
 		check("outcome ", o.String())
 	}
 	for r := ReasonSessionUnknown; r <= ReasonNotExclusive; r++ {
+		if lockstepv1.Reason_name[int32(r)] == "" {
+			continue
+		}
 		check("reason ", r.String())
 		check("detail ", strings.ReplaceAll(detail(r, "x"), "unknown ", ""))
 	}

@@ -126,10 +126,7 @@ func fill(t testing.TB, v reflect.Value, n *uint64) {
 	case reflect.Bool:
 		v.SetBool(true)
 	case reflect.Uint8: // the closed sets
-		v.SetUint(3)
-		if _, isEdge := v.Interface().(FaultEdge); isEdge {
-			v.SetUint(2)
-		}
+		v.SetUint(2)
 	case reflect.Uint32:
 		v.SetUint(1<<32 - 1 - *n)
 	case reflect.Uint64:
