@@ -34,6 +34,8 @@ func (b internalAPI) InSession(s *Session) internalAPI {
 
 func (b internalAPI) Agent() string { return b.cluster.cfg.Agent }
 
+func (b internalAPI) Host() string { return b.cluster.cfg.Host }
+
 func (b internalAPI) Now() time.Time { return b.cluster.deps.Clocks.Wall() }
 
 func (b internalAPI) ReadInfo(m *lockstepv1.ReadInfo) ReadInfo { return b.cluster.origin().readInfo(m) }

@@ -38,11 +38,11 @@ func (c *Cluster) checkServes(ctx context.Context, path string) error {
 	case err != nil || table.Serves(path):
 		return err
 	case !table.Confirmed:
-		return &Error{Err: ErrUnavailable, Reason: ReasonMoving, Limit: unconfirmed, Detail: detailUnconfirmed}
+		return &Error{Err: ErrUnavailable, Reason: ReasonMoving, unconfirmed: true, Detail: detailUnconfirmed}
 	case table.Routes.IsSpread(path):
 		return nil
 	}
-	return &Error{Err: ErrInvalid, Reason: ReasonMoved, Limit: table.Routes.Find(path).Cluster}
+	return &Error{Err: ErrInvalid, Reason: ReasonMoved, OwningCluster: table.Routes.Find(path).Cluster}
 }
 
 const detailUnconfirmed = "the cluster is new, wiped or restored: run `lockstep routes sync`"

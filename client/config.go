@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"math/rand/v2"
@@ -32,6 +33,9 @@ type Config struct {
 	// Agent is the name and version of the program, for the nodes' logs and as the label of the
 	// client's own session. It may be empty, and has at most 256 bytes.
 	Agent string
+	// Host names this machine in searches and the audit log. It may be empty, and has at most 64 bytes.
+	// Open sets it to the host name.
+	Host string
 	// InBackground lets New return at once, even while no node answers. The client connects in the background, and
 	// requests wait for that as they wait for an answer. Problems with the cluster or the certificate then surface in the
 	// first request.
@@ -98,7 +102,10 @@ func (c Config) Validate() error {
 	if len(c.Agent) > maxAgent {
 		refuse("Agent has %d bytes, at most %d are allowed", len(c.Agent), maxAgent)
 	}
-	if wrong := checkString("Agent", c.Agent); wrong != "" {
+	if len(c.Host) > maxHost {
+		refuse("Host has %d bytes, at most %d are allowed", len(c.Host), maxHost)
+	}
+	if wrong := cmp.Or(checkString("Agent", c.Agent), checkString("Host", c.Host)); wrong != "" {
 		refuse("%s", wrong)
 	}
 	if wrong := checkString("Cluster", c.Cluster); wrong != "" {

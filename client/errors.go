@@ -136,7 +136,7 @@ const (
 	ReasonNamespaceInUse Reason = "the namespace is in use"
 	// ReasonMembership: the cluster refuses the change to its members.
 	ReasonMembership Reason = "the membership change was refused"
-	// ReasonMoved: another cluster of the federation owns the path. Error.Limit names it. See Client.For.
+	// ReasonMoved: another cluster of the federation owns the path. Error.OwningCluster names it. See Client.For.
 	ReasonMoved Reason = "the path has moved"
 	// ReasonApart: the request needs locks of different clusters or slots, or would wait without a limit under a lock of
 	// another cluster.
@@ -169,11 +169,20 @@ type Error struct {
 	Holder *GrantInfo
 	// Limit names the limit, with ReasonLimit.
 	Limit string
+	// Permission is the missing permission, such as "acquire", with ReasonForbidden. It may be empty.
+	Permission string
+	// OwningCluster is the cluster that owns the path, with ReasonMoved. It may be empty.
+	OwningCluster string
 	// RetryAfter, if not 0, is how long to wait before trying again.
 	RetryAfter time.Duration
 	// Cause is the underlying error, if any: the caller's context error, the last failure to reach
 	// a node, or ErrOutcomeUnknown.
 	Cause error
+
+	// unconfirmed is set with ReasonMoving if the cluster is new, wiped or restored.
+	unconfirmed bool
+	// leaseEnded is set with ErrLost if the cluster remembers the lease and why it ended.
+	leaseEnded bool
 }
 
 // Error implements error. The text begins with "lockstep: ", and does not repeat it.

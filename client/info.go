@@ -121,13 +121,15 @@ func (l LockInfo) Clone() LockInfo {
 
 // SessionInfo describes a session as recorded in the log.
 type SessionInfo struct {
-	Session   SessionID     `json:"session"`
-	State     State         `json:"state"`
-	Ended     bool          `json:"ended,omitempty"`
-	Principal string        `json:"principal"`
-	Label     string        `json:"label,omitempty"`
-	TTL       time.Duration `json:"ttl_ns"`
-	Grace     time.Duration `json:"grace_ns"`
+	Session    SessionID     `json:"session"`
+	State      State         `json:"state"`
+	Ended      bool          `json:"ended,omitempty"`
+	Principal  string        `json:"principal"`
+	Label      string        `json:"label,omitempty"`
+	Host       string        `json:"host,omitempty"`
+	ClientKind string        `json:"client_kind,omitempty"`
+	TTL        time.Duration `json:"ttl_ns"`
+	Grace      time.Duration `json:"grace_ns"`
 	// Remaining is the time until a lease ends, unless it is extended. It is 0 if the lease has no end or waits.
 	Remaining time.Duration `json:"remaining_ns,omitempty"`
 	// Silence is how long the session has been silent, as recorded in the log.

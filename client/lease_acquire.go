@@ -97,7 +97,7 @@ func routeLease(ctx context.Context, t Target, r LeaseRequest, options lockOptio
 		}
 		l = cluster.Lease(r.Secret)
 		l.onQueued = r.OnQueued
-		err := l.acquire(ctx, r.message(new(options.waiting(wait))))
+		err := l.acquire(ctx, r.message(new(options.waiting(wait)), cluster.cfg.Host))
 		if l.stray {
 			strays = append(strays, l)
 		}
@@ -138,9 +138,10 @@ func (r *LeaseRequest) check(o *lockOptions) error {
 	return invalid("acquire", "%s", wrong)
 }
 
-func (r *LeaseRequest) message(o *lockOptions) *lockstepv1.AcquireLease {
+func (r *LeaseRequest) message(o *lockOptions, host string) *lockstepv1.AcquireLease {
 	m := &lockstepv1.AcquireLease{
-		Secret: []byte(r.Secret), Label: r.Label, Path: r.Path, Mode: lockstepv1.Mode(o.mode), Permits: o.permits, Of: o.of, Link: o.link,
+		Secret: []byte(r.Secret), Label: r.Label, Host: host,
+		Path: r.Path, Mode: lockstepv1.Mode(o.mode), Permits: o.permits, Of: o.of, Link: o.link,
 		WaitNs: int64(o.wait), DelayNs: int64(o.delay), Priority: o.priority, Data: slices.Clone(r.Value), IfVersion: (*uint64)(r.IfVersion),
 	}
 	if r.TTL != NoTTL {

@@ -57,7 +57,7 @@ func leaseErrorRank(err error) int {
 	switch {
 	case errors.Is(err, ReasonMoved):
 		return 0
-	case errors.Is(err, ErrLost) && e.Limit == "": // otherwise the cluster knows why it has ended
+	case errors.Is(err, ErrLost) && !e.leaseEnded:
 		return 1
 	case errors.Is(err, ErrLost):
 		return 2

@@ -56,6 +56,8 @@ const (
 	cancelTimeout = time.Second
 	// maxAgent is the maximum length of Config.Agent: the service's limit for the labels of sessions.
 	maxAgent = 256
+	// maxHost is the service's limit for Config.Host.
+	maxHost = 64
 	// statusTimeout is how long a node may take to answer a status request, which includes a
 	// quorum check.
 	statusTimeout = 5 * time.Second

@@ -241,6 +241,8 @@ func sessionInfo(in *lockstepv1.SessionInfo) (out SessionInfo) {
 	out.Ended = in.GetEnded()
 	out.Principal = in.GetPrincipal()
 	out.Label = in.GetLabel()
+	out.Host = in.GetHost()
+	out.ClientKind = in.GetClientKind()
 	out.TTL = time.Duration(in.GetTtlNs())
 	out.Grace = time.Duration(in.GetGraceNs())
 	out.Remaining = time.Duration(in.GetRemainingNs())

@@ -98,6 +98,7 @@ func (o *openOptions) openNetwork(found *locate.Found) (_ transport.Network, rel
 func (o *openOptions) config(found *locate.Found) Config {
 	cfg := DefaultConfig(found.Endpoints...)
 	cfg.Cluster, cfg.Agent, cfg.Connections = found.Cluster.Value, cmp.Or(o.agent, self()), o.connections
+	cfg.Host = hostname()
 	cfg.PreferEndpoints, cfg.InBackground = o.preferEndpoints, o.inBackground
 	cfg.OnlyEndpoints = found.OnlyEndpoints.Value == "true"
 	cfg.NearestReads = o.nearestReads
@@ -115,14 +116,17 @@ func (o *openOptions) config(found *locate.Found) Config {
 
 // self returns a readable name for this process, such as "app@web3[4711] worker".
 func self() string {
-	name, host := "unknown", "unknown"
+	name, host := "unknown", cmp.Or(hostname(), "unknown")
 	if u, err := user.Current(); err == nil {
 		name = u.Username
-	}
-	if h, err := os.Hostname(); err == nil {
-		host = h
 	}
 	const maxBytes = 200
 	text := fmt.Sprintf("%s@%s[%d] %s", name, host, os.Getpid(), filepath.Base(os.Args[0]))
 	return strings.ToValidUTF8(text[:min(len(text), maxBytes)], "?")
+}
+
+// hostname returns the name of this machine as a valid Config.Host, or "" if it is unknown.
+func hostname() string {
+	name, _ := os.Hostname()
+	return strings.ToValidUTF8(name[:min(len(name), maxHost)], "")
 }

@@ -58,6 +58,7 @@ func (c *Cluster) NewSession(ctx context.Context, opts ...SessionOption) (*Sessi
 	}
 	opens := &lockstepv1.OpenSession{
 		Secret: secret, TtlNs: int64(options.ttl), GraceNs: int64(options.grace), Label: cmp.Or(options.label, c.cfg.Agent),
+		Host: cmp.Or(options.host, c.cfg.Host), ClientKind: options.kind,
 	}
 	for _, outer := range options.outers {
 		opens.Outers = append(opens.Outers, &lockstepv1.OpenSession_Outer{Session: uint64(outer.Session), Owner: uint64(outer.Owner)})
@@ -67,7 +68,7 @@ func (c *Cluster) NewSession(ctx context.Context, opts ...SessionOption) (*Sessi
 }
 
 func (o sessionOptions) check() error {
-	detail := checkString("the label", o.label)
+	detail := cmp.Or(checkString("the label", o.label), checkString("the host", o.host), checkString("the client kind", o.kind))
 	switch {
 	case detail != "":
 	case o.ttl <= 0:

@@ -16,6 +16,8 @@ type sessionOptions struct {
 	// graceSet is set if WithGrace was given. Otherwise the grace period follows from the TTL.
 	graceSet bool
 	label    string
+	host     string
+	kind     string
 	outers   []Outer
 }
 
@@ -34,6 +36,13 @@ func WithGrace(d time.Duration) SessionOption {
 
 // WithLabel sets a string that `lockstep sessions` shows, such as the host and program. The default is Config.Agent.
 func WithLabel(s string) SessionOption { return func(o *sessionOptions) { o.label = s } }
+
+// WithHost overrides Config.Host for a session that acts on behalf of another machine.
+func WithHost(host string) SessionOption { return func(o *sessionOptions) { o.host = host } }
+
+// WithClientKind sets SessionInfo.ClientKind: a tag of at most 32 bytes by which cooperating clients
+// recognize each other's sessions. Any client can set any tag, so also check SessionInfo.Principal.
+func WithClientKind(kind string) SessionOption { return func(o *sessionOptions) { o.kind = kind } }
 
 // Outer is an owner of another session that releases nothing before this process has finished.
 type Outer struct {

@@ -155,7 +155,8 @@ var refusals = map[lockstepv1.Reason]struct {
 // refused converts a replicated refusal to an error.
 func refused(op, path string, r *lockstepv1.Refusal) *Error {
 	e := &Error{
-		Op: op, Path: path, Detail: r.GetDetail(), Limit: r.GetLimit(),
+		Op: op, Path: path, Detail: r.GetDetail(), Limit: r.GetLimit(), Permission: r.GetPermission(), OwningCluster: r.GetCluster(),
+		unconfirmed: r.GetUnconfirmed(), leaseEnded: r.GetReason() == lockstepv1.Reason_REASON_LEASE_ENDED,
 		RetryAfter: time.Duration(r.GetRetryAfterNs()),
 	}
 	if h := r.GetHolder(); h != nil {

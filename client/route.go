@@ -15,8 +15,6 @@ const (
 	quickRetries = 64
 	// maxQuickBackoff caps the growth of these intervals.
 	maxQuickBackoff = 3
-	// unconfirmed is the Limit of ReasonMoving from a cluster that is new, wiped or restored.
-	unconfirmed = "unconfirmed"
 )
 
 // errRerouted ends an attempt that must be repeated with the present table.
@@ -144,7 +142,7 @@ func (c *Client) follow(ctx context.Context, cluster *Cluster, path string, err 
 	case !is:
 		return false
 	case refusal.Reason == ReasonMoving:
-		if refusal.Limit == unconfirmed {
+		if refusal.unconfirmed {
 			r.suspect(cluster)
 		}
 		return true
@@ -237,6 +235,6 @@ func (s *Session) route(ctx context.Context, q routed, try func(wait time.Durati
 	}
 	advised := *e
 	advised.Detail = fmt.Sprintf("cluster %s owns it, and this session belongs to %s: "+
-		"open a session on the cluster that Client.For returns, or use Client.Do, which follows moves", e.Limit, s.cluster.Name())
+		"open a session on the cluster that Client.For returns, or use Client.Do, which follows moves", e.OwningCluster, s.cluster.Name())
 	return &advised
 }

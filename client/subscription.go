@@ -262,7 +262,7 @@ func (h *watchHub) endedLocked(s *subscription, end *lockstepv1.WatchEnded) {
 	h.forgetLocked(s)
 	fail := func(family error, reason Reason) {
 		for w := range s.watches {
-			w.failLocked(&Error{Err: family, Reason: reason, Detail: end.GetDetail(), Limit: end.GetCluster()})
+			w.failLocked(&Error{Err: family, Reason: reason, Detail: end.GetDetail(), OwningCluster: end.GetCluster()})
 		}
 	}
 	switch end.GetReason() {

@@ -78,7 +78,7 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 	case c.Version != version:
 		return e.refuse(ReasonVersion)
 	case wrong != "":
-		return &Refused{Reason: ReasonInvalid, Detail: detail(ReasonInvalid, wrong), Limit: wrong, Position: e.position()}
+		return e.invalid(wrong)
 	case len(c.List.Rules) > 0 && !c.List.Governed():
 		return e.lockout("nobody would have the right admin at / to change rights: first give it to an operator")
 	case !c.AllowLockout && len(c.List.Rules) == 0 && len(old.Rules) > 0:
@@ -105,7 +105,7 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 
 // lockout refuses an access control list.
 func (e *Engine) lockout(why string) *Refused {
-	return &Refused{Reason: ReasonLockout, Detail: detail(ReasonLockout, why), Limit: why, Position: e.position()}
+	return &Refused{Reason: ReasonLockout, Detail: why, Position: e.position()}
 }
 
 // forbidden refuses a request that the rights of its session's principal do not cover, and otherwise
@@ -113,7 +113,7 @@ func (e *Engine) lockout(why string) *Refused {
 func (e *Engine) forbidden(s *session, c Command) Result {
 	of := e.rightsOf(s)
 	if a, asks := c.(*Acquire); asks && s.user.quota.PriorityBelow != 0 && a.Priority >= s.user.quota.PriorityBelow {
-		return e.lacks(fmt.Sprintf("to a priority of %d or more", s.user.quota.PriorityBelow))
+		return e.refuseWith(ReasonForbidden, Cause{Limit: limitPriority, Quota: s.user.quota.PriorityBelow})
 	}
 	if of == nil {
 		return nil
@@ -159,9 +159,9 @@ func (e *Engine) forbidden(s *session, c Command) Result {
 	return e.lacksAt(verb, path)
 }
 
-// lacks refuses a request because its principal has no right to something.
-func (e *Engine) lacks(right string) *Refused {
-	return &Refused{Reason: ReasonForbidden, Detail: detail(ReasonForbidden, right), Limit: right, Position: e.position()}
+// lacksAt denies a request because its principal lacks a permission on path.
+func (e *Engine) lacksAt(permission rights.Verbs, path string) Result {
+	return e.refuseWith(ReasonForbidden, Cause{Permission: permission, Path: path})
 }
 
 // weakens reports whether a conversion gives up rights that the owner's grant has.

@@ -71,7 +71,8 @@ func (x codec) command(c Command) codec {
 }
 
 func (x codec) openSession(c *OpenSession) codec {
-	return x.hash(&c.SecretHash).duration(&c.TTL).duration(&c.Grace).string(&c.Principal).string(&c.Label).outers(&c.Outers)
+	x = x.hash(&c.SecretHash).duration(&c.TTL).duration(&c.Grace).string(&c.Principal)
+	return x.string(&c.Label).string(&c.Host).string(&c.ClientKind).outers(&c.Outers)
 }
 
 func (x codec) acquire(c *Acquire) codec {
@@ -86,7 +87,8 @@ func (x codec) acquire(c *Acquire) codec {
 }
 
 func (x codec) acquireLease(c *AcquireLease) codec {
-	x = x.hash(&c.SecretHash).string(&c.Principal).string(&c.Label).string(&c.Path).byte((*byte)(&c.Mode))
+	x = x.hash(&c.SecretHash).string(&c.Principal).string(&c.Label).string(&c.Host).string(&c.ClientKind)
+	x = x.string(&c.Path).byte((*byte)(&c.Mode))
 	x = x.uint32(&c.Permits).uint32(&c.Of).requested(&c.And).int((*int64)(&c.Wait)).uint32(&c.Priority)
 	return x.duration(&c.Hold).duration(&c.Delay).string(&c.Data).flagAndSource(&c.Checked, &c.Source).version(&c.Version)
 }

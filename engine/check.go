@@ -123,7 +123,7 @@ func (c *OpenSession) check() string {
 		checkTTL(c.TTL, c.Grace),
 		checkSome("secret", c.SecretHash != [32]byte{}),
 		checkText("principal", c.Principal, MaxPrincipalBytes),
-		checkText("label", c.Label, MaxLabelBytes),
+		c.client().check(),
 	)
 }
 

@@ -32,12 +32,20 @@ func (x codec) cancelled(a *Cancelled) codec {
 }
 
 func (x codec) refused(a *Refused) codec {
-	x = x.byte((*byte)(&a.Reason)).someGrant(&a.Holder).string(&a.Limit).span(&a.RetryAfter, time.Duration(MaxLogTime))
+	x = x.byte((*byte)(&a.Reason)).someGrant(&a.Holder).cause(&a.Cause).span(&a.RetryAfter, time.Duration(MaxLogTime))
 	x = x.uint(&a.Age).links(&a.Links).position(&a.Position)
+	if a.Reason.hasCustomDetail() {
+		return x.string(&a.Detail)
+	}
 	if !x.writes() {
-		a.Detail = detail(a.Reason, a.Limit)
+		a.Detail = detail(a.Reason, a.Cause)
 	}
 	return x
+}
+
+func (x codec) cause(c *Cause) codec {
+	x = x.string(&c.Limit).uint32(&c.Quota).byte((*byte)(&c.Permission)).string(&c.Path)
+	return x.byte((*byte)(&c.EndReason)).string(&c.Cluster).bool(&c.Unconfirmed)
 }
 
 const minGrantBytes = 13

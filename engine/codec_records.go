@@ -153,7 +153,7 @@ func (x codec) sessionRecord(s *session) codec {
 	if !x.writes() {
 		s.client = new(Client)
 	}
-	x = x.hash(&s.secretHash).string(&s.client.Principal).string(&s.client.Label)
+	x = x.hash(&s.secretHash).client(s.client)
 	x = x.span(&s.ttl, MaxTTL).span(&s.grace, MaxTTL).span(&s.silence, MaxTTL)
 	x = x.position(&s.opened).logTime(&s.openedTime).position(&s.grantsChanged)
 	x = elements(x.uint(&s.lastSequence).uint(&s.ackedThrough), &s.replies, minReplyBytes)
@@ -170,7 +170,7 @@ func (x codec) leaseRecord(s *session) codec {
 		s.client = &Client{Lease: true}
 		s.lease = new(lease)
 	}
-	x = x.hash(&s.secretHash).string(&s.client.Principal).string(&s.client.Label).span(&s.ttl, MaxKeyHold)
+	x = x.hash(&s.secretHash).client(s.client).span(&s.ttl, MaxKeyHold)
 	x = x.position(&s.opened).logTime(&s.openedTime).position(&s.grantsChanged)
 	x = x.uint(&s.lease.request).string(&s.lease.path).logTime(&s.lease.claimBy).span(&s.longestHold, MaxKeyHold).byte((*byte)(&s.lost))
 	if s.isKey() {

@@ -82,6 +82,8 @@ type OpenSession struct {
 	Grace      time.Duration
 	Principal  string
 	Label      string
+	Host       string
+	ClientKind string
 	// Outers lists the owners in which the session is nested. Those that do not exist, or belong to
 	// another principal, are ignored.
 	Outers []Outer

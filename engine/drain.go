@@ -142,15 +142,15 @@ func (v *View) RefuseGive(c *GiveRange) *Refused {
 	d := v.Draining()
 	switch {
 	case c.Number > v.lastToken:
-		return routeRefusal(ReasonRoutes, "the drain has not begun", 0)
+		return &Refused{Reason: ReasonRoutes, Detail: "the drain has not begun"}
 	case c.Number != d.Number:
 		return nil // the engine knows whether an earlier copy has succeeded
 	}
 	switch summary := v.Summarize(d.Range); {
 	case summary.Busy > 0:
-		return routeRefusal(ReasonRoutes, "the range is still in use: wait until it is idle", 0)
+		return &Refused{Reason: ReasonRoutes, Detail: "the range is still in use: wait until it is idle"}
 	case summary.Digest != c.Digest:
-		return routeRefusal(ReasonRoutes, "the values of the target differ from those of the source: move again", 0)
+		return &Refused{Reason: ReasonRoutes, Detail: "the values of the target differ from those of the source: move again"}
 	}
 	return nil
 }

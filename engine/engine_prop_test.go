@@ -266,7 +266,7 @@ func TestProp_RetriesChangeNothing(t *testing.T) {
 			}
 			if refused && entry.Commands[0].Kind() == KindAcquireLease {
 				same := again.Results[0].(*Refused)
-				require.Equal(t, []any{r.Reason, r.Limit}, []any{same.Reason, same.Limit})
+				require.Equal(t, []any{r.Reason, r.Cause}, []any{same.Reason, same.Cause})
 				continue // a receipt keeps no more
 			}
 			require.Equal(t, unplaced(t, Outcome{Results: first.Results}), unplaced(t, Outcome{Results: again.Results}))

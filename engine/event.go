@@ -74,14 +74,6 @@ type Event struct {
 	Routes *routes.Change
 }
 
-// Client names the client that opened a session. It is immutable.
-type Client struct {
-	// Principal comes from the client's certificate. Label is what the client says about itself.
-	Principal, Label string
-	// Lease is set if the client has a lease instead of a session.
-	Lease bool
-}
-
 // Revoker is the operator who revoked a grant. It is immutable.
 type Revoker struct {
 	*Client

@@ -21,12 +21,8 @@ type federation struct {
 	copies []copyMark
 }
 
-const (
-	// unconfirmed is the Limit of a refusal with ReasonMoving from a cluster whose table is not confirmed.
-	unconfirmed = "unconfirmed"
-	// movingHint is the RetryAfter of refusals during a drain. An idle range moves in about this time.
-	movingHint = 50 * time.Millisecond
-)
+// movingHint is the RetryAfter of refusals during a drain. An idle range moves in about this time.
+const movingHint = 50 * time.Millisecond
 
 // Routes returns the cluster's table without its Counter, or nil if the cluster belongs to no federation. It returns the same
 // pointer until the table changes.
@@ -74,13 +70,13 @@ func (s *FilteredView) RefuseRead(prefix string) *Refused {
 	case prefix != routes.Root && !table.Routes.IsSpread(prefix):
 		return s.view.refuseForeign(prefix)
 	case !table.Confirmed:
-		return routeRefusal(ReasonMoving, unconfirmed, RetryHint)
+		return routeRefusal(ReasonMoving, Cause{Unconfirmed: true}, RetryHint)
 	}
 	return nil
 }
 
-func routeRefusal(reason Reason, limit string, retryAfter time.Duration) *Refused {
-	return &Refused{Reason: reason, Detail: detail(reason, limit), Limit: limit, RetryAfter: retryAfter}
+func routeRefusal(reason Reason, cause Cause, retryAfter time.Duration) *Refused {
+	return &Refused{Reason: reason, Detail: detail(reason, cause), Cause: cause, RetryAfter: retryAfter}
 }
 
 // refuseForeign refuses a path that the cluster does not serve, and otherwise returns nil.
@@ -90,9 +86,9 @@ func (st *state) refuseForeign(path string) *Refused {
 		return nil
 	}
 	if owner := table.Routes.Find(path).Cluster; owner != "" && owner != table.Cluster {
-		return routeRefusal(ReasonMoved, owner, 0)
+		return routeRefusal(ReasonMoved, Cause{Cluster: owner}, 0)
 	}
-	return routeRefusal(ReasonMoving, unconfirmed, RetryHint)
+	return routeRefusal(ReasonMoving, Cause{Unconfirmed: true}, RetryHint)
 }
 
 // use is a path that a command needs. isNew is set if the command could make the path busy or change its value while it is idle.
@@ -149,15 +145,15 @@ func (e *Engine) refuseUses(uses []use) *Refused {
 	}
 	for _, u := range uses {
 		if table.Routes.IsSpread(u.path) {
-			return routeRefusal(ReasonSpread, "", 0)
+			return routeRefusal(ReasonSpread, Cause{}, 0)
 		}
 		if u.path != first && (!table.Serves(u.path) || !moveTogether(table.Routes, first, u.path)) {
-			return routeRefusal(ReasonApart, "", 0)
+			return routeRefusal(ReasonApart, Cause{}, 0)
 		}
 	}
 	for _, u := range uses {
 		if u.isNew && drain.Number != 0 && table.Routes.Contains(drain.Range, u.path) {
-			return routeRefusal(ReasonMoving, "", movingHint)
+			return routeRefusal(ReasonMoving, Cause{}, movingHint)
 		}
 	}
 	return nil
@@ -205,9 +201,7 @@ func (f *federation) unconfirm(first Token) *federation {
 
 // refuseRoutes refuses an operator's command for the table or for a move.
 func (e *Engine) refuseRoutes(format string, args ...any) *Refused {
-	refusal := routeRefusal(ReasonRoutes, fmt.Sprintf(format, args...), 0)
-	refusal.Position = e.position()
-	return refusal
+	return &Refused{Reason: ReasonRoutes, Detail: fmt.Sprintf(format, args...), Position: e.position()}
 }
 
 // routesWellFormed: the table is valid and has no number from the future, and only a range that the cluster serves is drained.

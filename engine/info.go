@@ -104,6 +104,8 @@ type SessionInfo struct {
 	Lease      bool
 	Principal  string
 	Label      string
+	Host       string
+	ClientKind string
 	SecretHash [32]byte
 	TTL        time.Duration
 	Grace      time.Duration

@@ -127,5 +127,8 @@ func sessionWithinLimits(e *Engine, s *session) error {
 	if len(s.client.Principal) > MaxPrincipalBytes || len(s.client.Label) > MaxLabelBytes {
 		return violated("principal of %d bytes, label of %d", len(s.client.Principal), len(s.client.Label))
 	}
+	if len(s.client.Host) > MaxHostBytes || len(s.client.Kind) > MaxClientKindBytes {
+		return violated("host of %d bytes, client kind of %d", len(s.client.Host), len(s.client.Kind))
+	}
 	return nil
 }

@@ -22,6 +22,7 @@ type ChangeKeys struct {
 	SecretHash [32]byte
 	Principal  string
 	Label      string
+	Host       string
 	// Keys is sorted by path. The paths have the same number of segments, so no key lies below another.
 	Keys []KeyChange
 	// IsRetry is set if another copy of the request may be in flight. Only a receipt can stop that one, so DryRun gives no answer.
@@ -115,7 +116,7 @@ func (c *ChangeKeys) check() string {
 	if values > MaxLocksAtOnce {
 		return fmt.Sprintf("the request has values for %d keys, at most %d are allowed", values, MaxLocksAtOnce)
 	}
-	return firstOf(checkBearer(c.SecretHash, c.Principal), checkText("label", c.Label, MaxLabelBytes))
+	return firstOf(checkBearer(c.SecretHash, c.Principal), c.client().check())
 }
 
 func (k *KeyChange) check() string {

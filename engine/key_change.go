@@ -55,7 +55,7 @@ func (e *Engine) deleteKey(c *ChangeKeys, k *KeyChange) {
 		e.endGrant(k.Path, k.Token, EndReleased)
 		return
 	}
-	by := &Revoker{Client: &Client{Principal: c.Principal, Label: c.Label, Lease: true}, Reason: "the key was deleted"}
+	by := &Revoker{Client: new(c.client()), Reason: "the key was deleted"}
 	if k.Action == KeyPut {
 		by.Reason = "the key was overwritten"
 	}
@@ -63,7 +63,7 @@ func (e *Engine) deleteKey(c *ChangeKeys, k *KeyChange) {
 }
 
 func (e *Engine) putKey(u *user, c *ChangeKeys, k *KeyChange) {
-	s, w := e.beginLease(u, c.Label, [32]byte{}, k.Hold, lease{request: c.fingerprint(), path: k.Path, data: k.Data}), &e.newcomer
+	s, w := e.beginLease(u, c.client(), [32]byte{}, k.Hold, lease{request: c.fingerprint(), path: k.Path, data: k.Data}), &e.newcomer
 	*w = waiter{
 		session: s.id, owner: leaseOwner, hold: k.Hold, age: e.ageOf(s, leaseOwner),
 		requested: append(w.requested[:0], LockRequest{Path: k.Path, Mode: Exclusive}), places: w.places,

@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"fmt"
-
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
 	"lockstep/engine/rights"
@@ -71,10 +69,6 @@ func (e *Engine) hidesKeys(u *user, c *ChangeKeys) Result {
 		}
 	}
 	return nil
-}
-
-func (e *Engine) lacksAt(verb rights.Verbs, path string) Result {
-	return e.lacks(fmt.Sprintf("%v at %s", verb, path))
 }
 
 // checkKeyAction refuses the action for a key that is as expected, or returns nil. s is nil if the key does not exist.

@@ -126,7 +126,7 @@ func TestKeysBeyondALimitChangeNothing(t *testing.T) {
 			}
 			refusal := tr.do(keysOf(1, keys...))
 			require.IsType(t, &Refused{}, refusal)
-			assert.Equal(t, limit, refusal.(*Refused).Limit)
+			assert.Equal(t, limit, refusal.(*Refused).describe())
 			tr.changed(tr.do(keysOf(2, keys[:len(keys)-1]...))) // so all keys are as before
 		})
 	}

@@ -22,6 +22,8 @@ type AcquireLease struct {
 	SecretHash [32]byte
 	Principal  string
 	Label      string
+	Host       string
+	ClientKind string
 	// The next fields are those of Acquire, except that the locks may come in any order.
 	Path     string
 	Mode     Mode
@@ -76,17 +78,19 @@ func (c *AcquireLease) check() string {
 		return "a version is given, but not checked"
 	}
 	request := c.acquire()
-	return firstOf(checkBearer(c.SecretHash, c.Principal), checkText("label", c.Label, MaxLabelBytes), request.check())
+	return firstOf(checkBearer(c.SecretHash, c.Principal), c.client().check(), request.check())
 }
 
 func checkBearer(secretHash [32]byte, principal string) string {
 	return firstOf(checkSome("secret", secretHash != [32]byte{}), checkPrincipal(principal))
 }
 
-// fingerprintOf ignores the label, the wait and the source, which may differ between the attempts of a caller.
+// fingerprintOf ignores the client's description, the wait and the source, which may
+// differ between the attempts of a caller.
 func (e *Engine) fingerprintOf(c *AcquireLease) uint64 {
 	e.compared = *c
-	e.compared.Label, e.compared.Wait = "", NoWait
+	e.compared.Label, e.compared.Host, e.compared.ClientKind = "", "", ""
+	e.compared.Wait = NoWait
 	e.compared.Source = nil
 	e.scratch = writer(e.scratch[:0]).body(&e.compared).data
 	return fingerprint.Of(uint64(c.Kind()), e.scratch)
@@ -108,7 +112,7 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 	if refusal != nil {
 		return refusal
 	}
-	s, request := e.beginLease(u, c.Label, c.SecretHash, c.Hold, lease{request: e.fingerprintOf(c), path: c.Path}), &e.leasing
+	s, request := e.beginLease(u, c.client(), c.SecretHash, c.Hold, lease{request: e.fingerprintOf(c), path: c.Path}), &e.leasing
 	result := e.forbidden(s, request)
 	if result == nil {
 		result = e.checkLeaseValue(s, c)
@@ -117,16 +121,17 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 		result = e.performWithOwnBudget(s, request)
 	}
 	if refused, is := result.(*Refused); is {
-		e.endLease(s, receipt{reason: refused.Reason, limit: refused.Limit})
-		refused.Detail = detailForLease(refused.Reason, refused.Limit)
+		e.endLease(s, receiptOfRefusal(refused))
+		refused.Detail = detailForLease(refused.Reason, refused.Cause)
 		return refused
 	}
 	return e.claim(s, c)
 }
 
-func (e *Engine) beginLease(u *user, label string, secretHash [32]byte, hold time.Duration, rest lease) *session {
+func (e *Engine) beginLease(u *user, client Client, secretHash [32]byte, hold time.Duration, rest lease) *session {
 	e.lastSession++
-	s, client := e.allocLease(), Client{Principal: u.Principal, Label: label, Lease: true}
+	client.Principal = u.Principal // the principal's leases share one copy of the string
+	s := e.allocLease()
 	if s.client == nil || *s.client != client {
 		s.client = e.sharedClient(new(client))
 	}
@@ -159,7 +164,7 @@ func (e *Engine) acquireAgain(s *session, c *AcquireLease) Result {
 	}
 	if refused, is := refusal.(*Refused); is { // its caller never learns of the grants
 		e.empty(s, EndCancelled, EndAbandoned)
-		e.endLease(s, receipt{reason: refused.Reason, limit: refused.Limit})
+		e.endLease(s, receiptOfRefusal(refused))
 		refused.Position = e.position()
 		return refused
 	}

@@ -113,7 +113,7 @@ func (e *Engine) releaseLease(c *ReleaseLease) Result {
 // releaseNothing answers the release of a secret that no lease has.
 func (e *Engine) releaseNothing(hash [32]byte, principal string) Result {
 	r, used := e.receiptOf(hash)
-	if r.reason == ReasonLeaseEnded && r.limit == EndReleased.String() {
+	if r.reason == ReasonLeaseEnded && r.endReason == EndReleased {
 		return &Done{Position: e.position()}
 	}
 	if !used { // the AcquireLease may still be on its way
@@ -158,5 +158,5 @@ func (e *Engine) forbidsLease(principal string, s *session) Result {
 	if may {
 		return nil
 	}
-	return e.lacks("acquire at the locks of this lease")
+	return e.refuseWith(ReasonForbidden, Cause{Permission: rights.Acquire})
 }

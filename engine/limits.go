@@ -33,6 +33,9 @@ const (
 	MaxPrincipalBytes = 256
 	MaxLabelBytes     = 256
 	MaxNodeBytes      = 128
+	// MaxHostBytes and MaxClientKindBytes limit Client.Host and Client.Kind.
+	MaxHostBytes       = 64
+	MaxClientKindBytes = 32
 	// MaxReasonBytes bounds the reason of a revocation.
 	MaxReasonBytes = 256
 

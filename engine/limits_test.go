@@ -262,6 +262,8 @@ func TestBoundsOfCommands(t *testing.T) {
 			"the principal has 257 bytes",
 		},
 		{"too long a label", open(func(c *OpenSession) { c.Label = strings.Repeat("l", MaxLabelBytes+1) }), "the label has 257 bytes"},
+		{"too long a host", open(func(c *OpenSession) { c.Host = strings.Repeat("h", MaxHostBytes+1) }), "the host has 65 bytes"},
+		{"too long a kind", open(func(c *OpenSession) { c.ClientKind = strings.Repeat("k", MaxClientKindBytes+1) }), "kind has 33 bytes"},
 		{"label of no text", open(func(c *OpenSession) { c.Label = "\xff" }), "not valid UTF-8"},
 		{"longest node name", &BecomeLeader{Node: strings.Repeat("n", MaxNodeBytes), Term: 1}, ""},
 		{"too long a node name", &BecomeLeader{Node: strings.Repeat("n", MaxNodeBytes+1), Term: 1}, "the node has 129 bytes"},

@@ -103,9 +103,9 @@ func BenchmarkMemoryOfLimits(b *testing.B) {
 func BenchmarkMemoryOfLeases(b *testing.B) {
 	const n = 100_000
 	for name, c := range map[string]struct {
-		path, label int
-		waited      bool
-	}{"usual": {16, 32, false}, "largest": {lockpath.MaxBytes, MaxLabelBytes, true}} {
+		path, label, host, kind int
+		waited                  bool
+	}{"usual": {16, 32, 8, 0, false}, "largest": {lockpath.MaxBytes, MaxLabelBytes, MaxHostBytes, MaxClientKindBytes, true}} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
 				d := &desk{tb: b, e: openSessions(b, 0), now: 1}
@@ -118,6 +118,7 @@ func BenchmarkMemoryOfLeases(b *testing.B) {
 				for i := range n {
 					a := leaseOf(i, fmt.Sprintf("/%0*d", c.path-1, 0))
 					a.Mode, a.Label = Shared, fmt.Sprintf("%0*d", c.label, i)
+					a.Host, a.ClientKind = strings.Repeat("h", c.host), strings.Repeat("k", c.kind)
 					if c.waited {
 						writer := leaseOf(n+i, a.Path)
 						writer.Wait, writer.Hold, a.Hold = Waiting(MinWait), MinHold, MaxHold

@@ -40,11 +40,11 @@ func TestEveryValueHasAName(t *testing.T) {
 			continue
 		}
 		check("reason ", r.String())
-		check("detail ", strings.ReplaceAll(detail(r, "x"), "unknown ", ""))
+		check("detail ", strings.ReplaceAll(detail(r, Cause{Limit: "x"}), "unknown ", ""))
 	}
 	assert.Equal(t, "unknown 0", CommandKind(0).String())
 	assert.Equal(t, "unknown 99", Reason(99).String())
-	assert.Equal(t, "refused", detail(99, ""))
+	assert.Equal(t, "refused", detail(99, Cause{}))
 }
 
 func TestPositionsAreOrdered(t *testing.T) {

@@ -264,7 +264,7 @@ func (x codec) body(v Command) codec {
 	case *ReleaseLease:
 		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Path).token(&v.Token)
 	case *ChangeKeys:
-		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Label).keyChanges(&v.Keys).bool(&v.IsRetry)
+		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Label).string(&v.Host).keyChanges(&v.Keys).bool(&v.IsRetry)
 	case *RequireRoutes:
 		return x.string(&v.Federation).string(&v.Cluster)
 	case *InitRoutes:
@@ -648,15 +648,15 @@ const (
 	ReasonQuota Reason = 32
 	// ReasonLeaseUnknown: No lease has the secret, and none had it recently.
 	ReasonLeaseUnknown Reason = 33
-	// ReasonLeaseEnded: The lease has ended, or has lost one of its locks. limit says how.
+	// ReasonLeaseEnded: The lease has ended, or has lost one of its locks. Refusal.end_reason says how.
 	ReasonLeaseEnded Reason = 34
 	// ReasonTimedOut: The lease has waited as long as it asked for.
 	ReasonTimedOut Reason = 35
 	// ReasonSecretReused: The secret was used for a different request.
 	ReasonSecretReused Reason = 36
-	// ReasonMoved: Another cluster of the federation owns the path. limit names it.
+	// ReasonMoved: Another cluster of the federation owns the path. Refusal.cluster names it.
 	ReasonMoved Reason = 37
-	// ReasonMoving: The path is moving to another cluster, or limit is "unconfirmed". Retry later; a lease may keep its secret.
+	// ReasonMoving: The path is moving to another cluster, or this cluster is unconfirmed. Retry later; a lease may keep its secret.
 	ReasonMoving Reason = 38
 	// ReasonApart: The locks of the request belong to different clusters or slots.
 	ReasonApart Reason = 39

@@ -29,7 +29,7 @@ func (e *Engine) openSession(c *OpenSession) Result {
 		id:         e.lastSession,
 		state:      SessionAlive,
 		secretHash: c.SecretHash,
-		client:     e.sharedClient(&Client{Principal: c.Principal, Label: c.Label}),
+		client:     e.sharedClient(new(c.client())),
 		ttl:        c.TTL,
 		grace:      c.Grace,
 		openedTime: e.time,

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -280,10 +281,10 @@ func (a *Cancelled) String() string {
 func (a *Refused) String() string {
 	var p printer
 	p.word("refused (%v)", a.Reason)
-	if a.Reason == ReasonInvalid {
+	if a.Reason.hasCustomDetail() {
 		p.text(a.Detail)
 	}
-	p.text(a.Limit)
+	p.text(a.describe())
 	if a.Holder != nil {
 		p.word("holder: %v", *a.Holder)
 	}
@@ -293,6 +294,24 @@ func (a *Refused) String() string {
 	p.number("age", a.Age)
 	p.duration("retry after", a.RetryAfter)
 	return p.String()
+}
+
+// describe returns a short phrase such as "acquire at /deploy", or "" for the zero Cause.
+func (c Cause) describe() string {
+	switch {
+	case c.Permission != 0:
+		return fmt.Sprintf("%v at %s", c.Permission, cmp.Or(c.Path, "the locks of this lease"))
+	case c.Limit == limitPriority:
+		return fmt.Sprintf("to a priority of %d or more", c.Quota)
+	case c.Quota != 0:
+		return fmt.Sprintf("%d %s", c.Quota, c.Limit)
+	case c.EndReason != 0:
+		return c.EndReason.String()
+	case c.Unconfirmed:
+		return "unconfirmed"
+	default:
+		return cmp.Or(c.Limit, c.Cluster)
+	}
 }
 
 func (a *Drained) String() string { return fmt.Sprintf("drained number=%d", a.Number) }

@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"fmt"
-
 	"lockstep/api/lockpath"
 )
 
@@ -66,7 +64,6 @@ func (e *Engine) overNamespaceQuota(namespace string, more func() int) Result {
 	return nil
 }
 
-func (e *Engine) quotaReached(quota uint32, of string) *Refused {
-	limit := fmt.Sprintf("%d %s", quota, of)
-	return &Refused{Reason: ReasonQuota, Detail: detail(ReasonQuota, limit), Limit: limit, Position: e.position()}
+func (e *Engine) quotaReached(quota uint32, limit string) *Refused {
+	return e.refuseWith(ReasonQuota, Cause{Limit: limit, Quota: quota})
 }

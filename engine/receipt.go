@@ -1,14 +1,22 @@
 package engine
 
-import "lockstep/engine/fingerprint"
+import (
+	"lockstep/engine/fingerprint"
+	"lockstep/engine/rights"
+)
 
 // receipt is the refusal that an AcquireLease gets because its secret was used recently. Without it, a late copy of a request would
 // begin a lease that nobody knows of.
 type receipt struct {
 	// principal is charged for it.
 	principal string
-	reason    Reason
-	limit     string
+	// The next fields are the refusal's Reason, and the parts of its Cause that a receipt can have. A
+	// whole Cause would not fit memoryOfReceipt.
+	reason      Reason
+	endReason   EndReason
+	permission  rights.Verbs
+	quota       uint32
+	limit, path string
 	// at is when it was made for the secret with this hash.
 	at   LogTime
 	hash [32]byte
@@ -19,11 +27,16 @@ func receiptOfEnd(how EndReason) receipt {
 	if how == EndWaitTimedOut {
 		return receipt{reason: ReasonTimedOut}
 	}
-	return receipt{reason: ReasonLeaseEnded, limit: how.String()}
+	return receipt{reason: ReasonLeaseEnded, endReason: how}
+}
+
+func receiptOfRefusal(r *Refused) receipt {
+	return receipt{reason: r.Reason, endReason: r.EndReason, permission: r.Permission, quota: r.Quota, limit: r.Limit, path: r.Path}
 }
 
 func (e *Engine) refusalIn(r receipt) Result {
-	return &Refused{Reason: r.reason, Detail: detailForLease(r.reason, r.limit), Limit: r.limit, Position: e.position()}
+	cause := Cause{EndReason: r.endReason, Permission: r.permission, Quota: r.quota, Limit: r.limit, Path: r.path}
+	return &Refused{Reason: r.reason, Detail: detailForLease(r.reason, cause), Cause: cause, Position: e.position()}
 }
 
 // refuseAgain answers an AcquireLease whose secret has a receipt. The cause may be gone, so the sentence says why it still counts.
@@ -63,8 +76,10 @@ func (e *Engine) addReceipt(hash [32]byte, principal string, r receipt) Result {
 	return refusal
 }
 
-// memory includes a long limit, which names a path.
-func (r receipt) memory() int { return memoryOfReceipt * (1 + len(r.limit)/(memoryOfReceipt/2)) }
+// memory includes a long path, which may also be part of the name of a limit.
+func (r receipt) memory() int {
+	return memoryOfReceipt * (1 + (len(r.limit)+len(r.path))/(memoryOfReceipt/2))
+}
 
 func (e *Engine) keepReceipt(at LogTime, hash [32]byte, u *user, r receipt) {
 	if _, used := e.receiptByHash[hash]; used {
@@ -108,7 +123,8 @@ func (e *Engine) sumOfReceipt(r *receipt) uint64 {
 }
 
 func (x codec) receipt(r *receipt) codec {
-	return x.logTime(&r.at).hash(&r.hash).string(&r.principal).byte((*byte)(&r.reason)).string(&r.limit)
+	x = x.logTime(&r.at).hash(&r.hash).string(&r.principal).byte((*byte)(&r.reason))
+	return x.byte((*byte)(&r.endReason)).byte((*byte)(&r.permission)).uint32(&r.quota).string(&r.limit).string(&r.path)
 }
 
 func appendReceipt(dst []byte, r *receipt) []byte { return writer(dst).receipt(r).data }

@@ -1,7 +1,7 @@
 package engine
 
 import (
-	"cmp"
+	"fmt"
 	"strings"
 
 	"lockstep/internal/probe"
@@ -21,16 +21,26 @@ const (
 	limitCount    = "acquisitions per grant"
 	limitValues   = "bytes of values"
 	limitValued   = "locks with a value in a namespace whose hierarchy changes"
+	limitPriority = "priority"
 	limitRules    = "namespaces and locks with rules of their own"
 )
 
 // refuse returns a refusal with the standard sentence for its reason.
 func (e *Engine) refuse(reason Reason) *Refused {
-	return &Refused{Reason: reason, Detail: detail(reason, ""), Position: e.position()}
+	return e.refuseWith(reason, Cause{})
 }
 
-// invalid refuses a command that is invalid in the current state. The refusal is never kept for
-// retries.
+func (e *Engine) refuseWith(reason Reason, cause Cause) *Refused {
+	return &Refused{Reason: reason, Detail: detail(reason, cause), Cause: cause, Position: e.position()}
+}
+
+// hasCustomDetail reports whether the Detail of a refusal is free text. It cannot be derived from the
+// Cause, so it must be stored with a response that is kept for retries.
+func (r Reason) hasCustomDetail() bool {
+	return r == ReasonInvalid || r == ReasonLockout || r == ReasonRoutes
+}
+
+// invalid rejects a command that is invalid in the current state.
 func (e *Engine) invalid(what string) *Refused {
 	return &Refused{Reason: ReasonInvalid, Detail: what, Position: e.position()}
 }
@@ -38,14 +48,13 @@ func (e *Engine) invalid(what string) *Refused {
 // exhausted returns the refusal of a request that would exceed a limit.
 func (e *Engine) exhausted(limit string) *Refused {
 	probe.Reached(probe.EngineReachedALimit)
-	return &Refused{
-		Reason: ReasonResourceExhausted, Detail: detail(ReasonResourceExhausted, limit),
-		Limit: limit, RetryAfter: RetryHint, Position: e.position(),
-	}
+	refusal := e.refuseWith(ReasonResourceExhausted, Cause{Limit: limit})
+	refusal.RetryAfter = RetryHint
+	return refusal
 }
 
 // detailForLease is detail for the caller of a lease, who has no owner and no other locks.
-func detailForLease(reason Reason, limit string) string {
+func detailForLease(reason Reason, c Cause) string {
 	switch {
 	case reason == ReasonNotHolder:
 		return "the lease does not hold that lock with that token, or not yet: use the path and the token of the answer that granted it"
@@ -53,19 +62,19 @@ func detailForLease(reason Reason, limit string) string {
 		return "others hold it or wait for it, and the namespace's scheme wait-die lets no lease wait for them: try again later"
 	case reason == ReasonDeadlock:
 		return "waiting would close a cycle of requests that wait for each other: try again later"
-	case reason == ReasonLeaseEnded && limit == EndBroken.String():
+	case reason == ReasonLeaseEnded && c.EndReason == EndBroken:
 		return "an operator has broken the lease, or has restored the cluster (see `lockstep history`): stop the work, and release the lease"
-	case limit == limitAtOnce:
-		return "the limit on " + limit + " is reached; the lease is unchanged: repeat the request"
+	case c.Limit == limitAtOnce:
+		return "the limit on " + c.Limit + " is reached; the lease is unchanged: repeat the request"
 	default:
-		return detail(reason, limit)
+		return detail(reason, c)
 	}
 }
 
 // detail returns the sentence of a refusal that may be kept for retries. It depends only on the
-// reason and the limit and is not part of the state, so that versions with different wording have
+// reason and the cause and is not part of the state, so that versions with different wording have
 // the same digest.
-func detail(reason Reason, limit string) string {
+func detail(reason Reason, c Cause) string {
 	switch reason {
 	case ReasonSessionUnknown:
 		return "the service does not know the session; it ended long ago or never existed: open a new one"
@@ -91,15 +100,15 @@ func detail(reason Reason, limit string) string {
 		return "the owner already waits for a lock: use another owner, or request several locks together"
 	case ReasonResourceExhausted:
 		switch {
-		case limit == limitPlaces:
+		case c.Limit == limitPlaces:
 			return "the request asks for too many locks, if those above them are counted: ask for fewer at once"
-		case strings.HasSuffix(limit, ofOnePrincipal):
-			return "the limit on " + limit + " is reached: release some"
+		case strings.HasSuffix(c.Limit, ofOnePrincipal):
+			return "the limit on " + c.Limit + " is reached: release some"
 		default:
-			return "the limit on " + limit + " is reached: try again later"
+			return "the limit on " + c.Limit + " is reached: try again later"
 		}
 	case ReasonInvalid:
-		return cmp.Or(limit, "the request is not valid")
+		return "the request is not valid"
 	case ReasonStaleTerm:
 		return "the command was proposed in an earlier term"
 	case ReasonUpgradeConflict:
@@ -127,17 +136,16 @@ func detail(reason Reason, limit string) string {
 	case ReasonNoGrant:
 		return "no current grant of this lock has that token: list its holders"
 	case ReasonForbidden:
-		if limit == "" {
+		if c == (Cause{}) {
 			return "this principal has no rights anywhere, so a session would be of no use to it: ask an operator for rights"
 		}
-		return "this principal lacks the right " + limit + ": ask an operator for it"
+		return "this principal lacks the right " + c.describe() + ": ask an operator for it"
 	case ReasonQuota:
-		quota, resource, _ := strings.Cut(limit, " ")
-		return "the quota on " + resource + " (" + quota + ") is reached: release some, or ask an operator for a larger quota"
+		return fmt.Sprintf("the quota on %s (%d) is reached: release some, or ask an operator for a larger quota", c.Limit, c.Quota)
 	case ReasonMoved:
-		return "cluster " + limit + " owns the path: send the request there"
+		return "cluster " + c.Cluster + " owns the path: send the request there"
 	case ReasonMoving:
-		if limit == unconfirmed {
+		if c.Unconfirmed {
 			return "the cluster is new, wiped or restored, and serves no path until an operator confirms it: run `lockstep routes sync`"
 		}
 		return "the path is moving to another cluster: try again in a moment"
@@ -146,11 +154,11 @@ func detail(reason Reason, limit string) string {
 	case ReasonSpread:
 		return "the namespace is spread over clusters, so it has no lock and no value itself: use a path below it"
 	case ReasonLockout, ReasonRoutes:
-		return limit
+		return "the change is not possible"
 	case ReasonLeaseUnknown:
 		return "no lease has this secret; it ended some time ago or never existed: the lock is not yours"
 	case ReasonLeaseEnded:
-		return "the lease has ended (" + limit + "): stop the work, and acquire the lock again with a new secret"
+		return "the lease has ended (" + c.EndReason.String() + "): stop the work, and acquire the lock again with a new secret"
 	case ReasonTimedOut:
 		return "others held the lock for as long as the request could wait: try again with a new secret"
 	case ReasonSecretReused:

@@ -1,6 +1,10 @@
 package engine
 
-import "time"
+import (
+	"time"
+
+	"lockstep/engine/rights"
+)
 
 // Result is the answer to one command: one of the structs that are marked as answers; the set is closed. A refusal is a
 // Result like any other. Snapshots have the answers that are kept for retries, with the numbers of their marks, and encode
@@ -116,10 +120,7 @@ type Refused struct {
 	// ReasonUpgradeConflict to the holder whose conversion waits. Otherwise it is nil: a session may keep many
 	// refusals for retries.
 	Holder *Grant
-	// Limit is the name of the limit, with ReasonResourceExhausted; the missing right, with
-	// ReasonForbidden; what the change would cause, with ReasonLockout; and the quota, with
-	// ReasonQuota.
-	Limit string
+	Cause
 	// RetryAfter is set if it helps to retry later.
 	RetryAfter time.Duration
 	// Age is the age of the owner, with ReasonDeadlock and ReasonDied. The owner keeps it until its
@@ -128,6 +129,25 @@ type Refused struct {
 	// Links describes the deadlock, with ReasonDeadlock. The first link is the refused request.
 	Links    []Link
 	Position Position
+}
+
+// Cause holds the facts behind a refusal. The Reason determines which fields are set.
+type Cause struct {
+	// Limit names the limit that the request would exceed.
+	Limit string
+	// Cluster owns the path, with ReasonMoved.
+	Cluster string
+	// Path is where Permission is missing. It is empty for the locks of an existing lease, which the
+	// caller may not be allowed to see.
+	Path string
+	// Permission is the missing permission, with ReasonForbidden.
+	Permission rights.Verbs
+	// EndReason is why the lease ended, with ReasonLeaseEnded.
+	EndReason EndReason
+	// Unconfirmed is set with ReasonMoving if the cluster's route table is not confirmed.
+	Unconfirmed bool
+	// Quota is the configured value of Limit, if that is a quota.
+	Quota uint32
 }
 
 // Reason numbers the reasons of refusals as lockstep.v1.Reason does.

@@ -259,6 +259,8 @@ func (s *session) info() SessionInfo {
 		Lease:         s.lease != nil,
 		Principal:     s.client.Principal,
 		Label:         s.client.Label,
+		Host:          s.client.Host,
+		ClientKind:    s.client.Kind,
 		SecretHash:    s.secretHash,
 		TTL:           s.ttl,
 		Grace:         s.grace,

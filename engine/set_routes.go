@@ -148,7 +148,7 @@ func (e *Engine) setRoutes(s *session, c *SetRoutes) Result {
 	case c.Confirm && old.Confirmed:
 		return &Done{Position: e.position()} // the merge may include a move that a restore has undone
 	case !c.Confirm && (!old.Confirmed || !c.Table.Confirmed):
-		return e.refuseRoutes("%s", detail(ReasonMoving, unconfirmed))
+		return e.refuseRoutes("%s", detail(ReasonMoving, Cause{Unconfirmed: true}))
 	}
 	// The number of the source does not suffice: a second restore may bring back a move that the first had undone.
 	number := max(uint64(e.lastToken), c.Table.Highest()) + 1
@@ -212,7 +212,7 @@ func (e *Engine) checkConfirmed() Result {
 	case table == nil:
 		return e.refuseRoutes("the cluster belongs to no federation: begin with `lockstep routes init`")
 	case !table.Confirmed:
-		return e.refuseRoutes("%s", detail(ReasonMoving, unconfirmed))
+		return e.refuseRoutes("%s", detail(ReasonMoving, Cause{Unconfirmed: true}))
 	}
 	return nil
 }

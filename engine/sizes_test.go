@@ -16,6 +16,7 @@ func TestRecordsStaySmall(t *testing.T) {
 	assert.LessOrEqual(t, int(unsafe.Sizeof(lock{})), 208)
 	assert.LessOrEqual(t, int(unsafe.Sizeof(session{})), 352)
 	assert.LessOrEqual(t, int(unsafe.Sizeof(lease{})), 48)
+	assert.LessOrEqual(t, int(unsafe.Sizeof(receipt{})), 96)
 }
 
 func TestProp_LastTokensAreAnArray(t *testing.T) {

@@ -364,7 +364,7 @@ func (n *Node) changeMember(ctx context.Context, c *lockstepv1.ChangeMember) err
 	case lockstepv1.ChangeMember_CHANGE_REMOVE:
 		return n.Remove(ctx, c.GetNode())
 	case lockstepv1.ChangeMember_CHANGE_TRANSFER:
-		return n.HandOver(ctx, c.GetOld(), c.GetNode())
+		return n.HandOver(ctx, c.GetFromLeader(), c.GetNode())
 	case lockstepv1.ChangeMember_CHANGE_UNSPECIFIED:
 	}
 	return fmt.Errorf("nodes: this node does not know the change %s: is the client newer than the node?", c.GetChange())

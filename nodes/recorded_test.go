@@ -28,10 +28,10 @@ func TestEachChangeOfTheMembersIsRecordedOnce(t *testing.T) {
 		leader, follower := c.Leader(), c.Followers()[0]
 		network, _ := c.Client("operator")
 		for _, step := range []struct {
-			change         lockstepv1.ChangeMember_Change
-			old, node, at  string
-			record         string
-			before, behind func()
+			change              lockstepv1.ChangeMember_Change
+			old, from, node, at string
+			record              string
+			before, behind      func()
 		}{
 			{change: lockstepv1.ChangeMember_CHANGE_ADD_REPLICA, node: "n4", at: "n4:1", record: "add_replica n4 at n4:1"},
 			{change: lockstepv1.ChangeMember_CHANGE_SET_ADDRESS, node: "n4", at: "n5:1", record: "set_address n4 at n5:1"},
@@ -51,14 +51,15 @@ func TestEachChangeOfTheMembersIsRecordedOnce(t *testing.T) {
 					awaitVote(c, follower)
 				},
 			},
-			{change: lockstepv1.ChangeMember_CHANGE_TRANSFER, old: leader, node: follower, record: "transfer " + leader + " -> " + follower},
-			{change: lockstepv1.ChangeMember_CHANGE_TRANSFER, old: follower, record: "transfer " + follower + " -> "},
+			{change: lockstepv1.ChangeMember_CHANGE_TRANSFER, from: leader, node: follower, record: "transfer " + leader + " -> " + follower},
+			{change: lockstepv1.ChangeMember_CHANGE_TRANSFER, from: follower, record: "transfer " + follower + " -> "},
 		} {
 			if step.before != nil {
 				step.before()
 			}
 			request := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: &lockstepv1.ChangeMember{
-				Change: step.change, Old: step.old, Node: step.node, Address: step.at, Client: "alice@laptop[7] members",
+				Change: step.change, Old: step.old, FromLeader: step.from, Node: step.node, Address: step.at,
+				Client: "alice@laptop[7] members", Host: "laptop",
 			}}}
 			first := c.Connect(network, c.Leader())
 			caller := nodestest.NewCaller(t, first)

@@ -312,14 +312,20 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 	switch b := f.GetBody().(type) {
 	case *lockstepv1.NodeFrame_Refusal:
 		return history.Result{
-			Kind:       history.ResultRefused,
-			Reason:     history.Reason(b.Refusal.GetReason()),
-			Detail:     b.Refusal.GetDetail(),
-			Grant:      grantOf(b.Refusal.GetHolder()),
-			Limit:      b.Refusal.GetLimit(),
-			RetryAfter: time.Duration(b.Refusal.GetRetryAfterNs()),
-			Position:   positionOf(b.Refusal.GetPosition()),
-			Age:        b.Refusal.GetAge(),
+			Kind:        history.ResultRefused,
+			Reason:      history.Reason(b.Refusal.GetReason()),
+			Detail:      b.Refusal.GetDetail(),
+			Grant:       grantOf(b.Refusal.GetHolder()),
+			Limit:       b.Refusal.GetLimit(),
+			RetryAfter:  time.Duration(b.Refusal.GetRetryAfterNs()),
+			Position:    positionOf(b.Refusal.GetPosition()),
+			Age:         b.Refusal.GetAge(),
+			Quota:       b.Refusal.GetQuota(),
+			Permission:  b.Refusal.GetPermission(),
+			Path:        b.Refusal.GetPath(),
+			EndReason:   history.EndReason(b.Refusal.GetEndReason()),
+			Cluster:     b.Refusal.GetCluster(),
+			Unconfirmed: b.Refusal.GetUnconfirmed(),
 		}
 	case *lockstepv1.NodeFrame_SessionOpened:
 		return history.Result{

@@ -57,8 +57,9 @@ type clientAPI interface {
 	// ReadInfo and LockInfo translate messages.
 	ReadInfo(m *lockstepv1.ReadInfo) client.ReadInfo
 	LockInfo(m *lockstepv1.Lock) client.LockInfo
-	// Agent returns the name of the client, and Now reads its wall clock.
+	// Agent and Host name the client and its machine, and Now reads its wall clock.
 	Agent() string
+	Host() string
 	Now() time.Time
 }
 

@@ -99,7 +99,7 @@ func (a *Client) TransferLeadership(ctx context.Context, node string) ([]MemberI
 	change := &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_TRANSFER, Node: node}
 	for _, m := range members {
 		if m.Leader {
-			change.Old = m.Node
+			change.FromLeader = m.Node
 		}
 	}
 	return a.changeMember(ctx, "transfer the leadership", change)
@@ -110,6 +110,7 @@ func (a *Client) changeMember(ctx context.Context, op string, change *lockstepv1
 		return nil, err
 	}
 	change.Client = a.backend.Agent()
+	change.Host = a.backend.Host()
 	return a.askMembers(ctx, op, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: change}})
 }
 

@@ -20,7 +20,8 @@ func TestSearchesFindWhatIsStuckEvenWithoutAQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		reader, _ := c.Connect(t)
-		holder, waiter := c.Session(t, client.WithLabel("ci@Build-7[1] make")), c.Session(t, client.WithLabel("ann@desk[2] build"))
+		holder := c.Session(t, client.WithLabel("ci@Build-7[1] make"), client.WithHost("Build-7"))
+		waiter := c.Session(t, client.WithLabel("ann@desk[2] build"), client.WithHost("desk"))
 		for _, path := range []string{"/b", "/a", "/zz/Deploy"} {
 			_, err := holder.Lock(path).Acquire(t.Context())
 			require.NoError(t, err)

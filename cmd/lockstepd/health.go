@@ -19,6 +19,7 @@ import (
 
 	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/internal/settings"
+	"lockstep/nodes"
 )
 
 // maxHealth bounds how much of the node's answer is read: one line.
@@ -142,6 +143,9 @@ func askAdmin(ctx context.Context, admin settings.Admin, path string) (string, e
 	text := strings.TrimPrefix(strings.TrimSpace(string(body)), "nodes: ")
 	if response.StatusCode == http.StatusBadRequest && !admin.TLS() { // no node refuses the request itself
 		return "", coded(exits.Failure, "health: the node's admin server requires HTTPS: pass the node's configuration with --config")
+	}
+	if response.StatusCode == http.StatusConflict {
+		return "", coded(exits.Failure, "health: %w", nodes.ErrFewVoters)
 	}
 	if response.StatusCode != http.StatusOK {
 		return "", coded(exits.Failure, "health: %s", text)

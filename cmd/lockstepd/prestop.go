@@ -4,9 +4,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -65,7 +65,7 @@ func awaitStop(timeout time.Duration, ask func(path string) error) (why string, 
 		switch {
 		case refusal == nil:
 			return "the cluster keeps its quorum without this node", nil
-		case strings.Contains(refusal.Error(), nodes.ErrFewVoters.Error()): // the node runs this same program
+		case errors.Is(refusal, nodes.ErrFewVoters):
 			return nodes.ErrFewVoters.Error(), nil
 		case time.Since(began) >= timeout:
 			return "", refusal

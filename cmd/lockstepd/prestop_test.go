@@ -3,7 +3,7 @@
 package main
 
 import (
-	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,7 +33,7 @@ func TestPrestopWaitsOnlyWhileThatHelps(t *testing.T) {
 				refusesFor := map[string]time.Duration{"/may-stop": c.needed, "/readyz": c.unready}
 				_, err := awaitStop(timeout, func(path string) error {
 					if time.Since(began) < refusesFor[path] {
-						return errors.New("health: " + c.refusal.Error())
+						return fmt.Errorf("health: %w", c.refusal)
 					}
 					return nil
 				})

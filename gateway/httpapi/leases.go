@@ -68,15 +68,16 @@ func (c *call) leaseFor(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.A
 		hold = cmp.Or(hold, defaultTTL)
 	}
 	request := &lockstepv1.AcquireLease{
-		Secret: []byte(m.GetSecret()), Label: m.GetLabel(), Path: m.GetPath(), Of: m.GetOf(), Link: m.GetLink(),
+		Secret: []byte(m.GetSecret()), Label: m.GetLabel(), Host: m.GetHost(), Path: m.GetPath(), Of: m.GetOf(), Link: m.GetLink(),
 		WaitNs: max(-1, int64(m.GetWaitMs())*1e6), HoldNs: int64(hold), DelayNs: int64(m.GetDelayMs()) * 1e6,
 		Priority: m.GetPriority(), And: m.GetAnd(), Data: []byte(m.GetValue()), IfVersion: m.IfVersion,
 	}
 	if m.GetSecret() == "" && key != nil { // proxies log the key, so its secret must be useless to other principals
 		request.Secret = hex.AppendEncode([]byte(serve.ScopedPrefix), key)
 	}
-	if request.GetLabel() == "" {
+	if request.GetLabel() == "" { // a caller with its own label does not reveal its address to other principals
 		request.Label = c.label(cmp.Or(c.header.Get("User-Agent"), "HTTP"))
+		request.Host = cmp.Or(m.GetHost(), c.host())
 	}
 	request.Mode, request.Permits = modeOf(m.GetMode(), m.GetPermits(), m.GetOf())
 	for _, l := range request.GetAnd() {
@@ -87,8 +88,16 @@ func (c *call) leaseFor(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.A
 
 // label returns the name under which listings show the client: "program at host".
 func (c *call) label(program string) string {
-	host := c.conn.address[:max(0, strings.LastIndexByte(c.conn.address, ':'))]
-	return strings.ToValidUTF8(program[:min(len(program), engine.MaxLabelBytes/2)], "") + " at " + host
+	return truncate(program, engine.MaxLabelBytes/2) + " at " + c.host()
+}
+
+// host returns the caller's address without the port.
+func (c *call) host() string {
+	return c.conn.address[:max(0, strings.LastIndexByte(c.conn.address, ':'))]
+}
+
+func truncate(text string, maxBytes int) string {
+	return strings.ToValidUTF8(text[:min(len(text), maxBytes)], "")
 }
 
 // modeOf fills in the default mode and number of permits. of is the semaphore's total, or 0 for a plain lock.

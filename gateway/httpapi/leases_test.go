@@ -47,6 +47,17 @@ func TestALeaseBelongsToItsSecretAtEveryNode(t *testing.T) {
 	})
 }
 
+func TestTheHostOfALeaseDoesNotComeFromItsLabel(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		a := b.user("a", "n1")
+		a.want("200", "Lease/Acquire", `{"path":"/x","label":"ci@build-7[1] make"}`)
+		a.want("200", "Lease/Acquire", `{"path":"/y","label":"importer","host":"build-7"}`)
+		found := a.want("200", "Session/ListSessions", `{"search":{"host":"build-7"}}`)
+		require.Equal(t, "1", found.field("sessionList", "total"))
+		require.Equal(t, "importer", found.field("sessionList", "sessions", 0, "label"))
+	})
+}
+
 func TestOldAndForeignSecretsTouchNothing(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		b.allow(`{"principal":"b","locks":1}`)

@@ -92,8 +92,13 @@ func (c *call) lockState(path string, info lockInfo) error {
 	if err != nil {
 		return invalid("the description of the lock is malformed: %v", err)
 	}
+	host := c.host()
+	if i := strings.LastIndexByte(info.Who, '@'); i >= 0 { // Terraform defines Who as user@hostname
+		host = truncate(info.Who[i+1:], engine.MaxHostBytes)
+	}
 	_, _, err = c.claim(c, &lockstepv1.AcquireLease{
 		Secret: []byte(secret), Label: c.label("Terraform of " + info.Who), Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, Data: value,
+		Host: host, ClientKind: lockstepv1.ClientKindTerraform,
 	})
 	if reasonOf(err) != lockstepv1.Reason_REASON_HELD {
 		return err // a lease of unknown outcome must not be withdrawn: a retry may have adopted it
@@ -130,7 +135,7 @@ func (c *call) unlockState(path, id string) error {
 func (c *call) force(path string, token uint64) error {
 	secret := rand.Text()
 	answer, err := c.ask(c, frameOf(&lockstepv1.OpenSession{
-		Secret: []byte(secret), TtlNs: int64(engine.DefaultTTL), GraceNs: int64(time.Second), Label: c.label("Terraform"),
+		Secret: []byte(secret), TtlNs: int64(engine.DefaultTTL), GraceNs: int64(time.Second), Label: c.label("Terraform"), Host: c.host(),
 	}))
 	if err != nil {
 		return err

@@ -30,6 +30,8 @@ func TestTerraformLocksAState(t *testing.T) {
 		a.state("200", "LOCK", "one")
 		a.state("200", "LOCK", "one")
 		clock.Sleep(time.Minute)
+		found := root.want("200", "Session/ListSessions", `{"search":{"host":"runner"}}`)
+		require.Equal(t, "terraform", found.field("sessionList", "sessions", 0, "clientKind"))
 		holder := a.state("423 held", "LOCK", "two")
 		require.JSONEq(t, `{"ID":"one","Operation":"OperationTypeApply","Info":"","Who":"ci@runner","Version":"1.11.5",`+
 			`"Created":"2026-12-28T01:02:03.456789Z","Path":"/open/prod/#state"}`, holder.body)

@@ -142,7 +142,7 @@ func (t *txn) request(changes bool) *lockstepv1.ClientFrame {
 	c := t.conn
 	binary.BigEndian.PutUint64(c.secret[:], binary.BigEndian.Uint64(c.secret[:])+1)
 	t.sort()
-	m := &lockstepv1.ChangeKeys{Secret: slices.Clone(c.secret[:]), Label: c.label}
+	m := &lockstepv1.ChangeKeys{Secret: slices.Clone(c.secret[:]), Label: c.label, Host: c.host}
 	for i := range t.keys {
 		k := &t.keys[i]
 		change := &lockstepv1.KeyChange{Path: k.path, Token: k.was.token, UntilNs: k.was.until, Blocked: k.was.blocked}

@@ -54,6 +54,8 @@ type conn struct {
 	authFailures int
 	// name is set by CLIENT SETNAME. label describes the client in listings.
 	name, label string
+	// host is the client's address without the port.
+	host string
 	// libName and libVersion are set by CLIENT SETINFO.
 	libName, libVersion string
 	subscriptions       []subscription

@@ -110,7 +110,8 @@ func (c *conn) rename(name string) error {
 }
 
 func (c *conn) setName(name string) {
-	c.name, c.label = name, strings.TrimSpace(fmt.Sprintf("redis %s %.*s", hostOf(c.socket.RemoteAddr().String()), maxNameInLabel, name))
+	c.host = hostOf(c.socket.RemoteAddr().String())
+	c.name, c.label = name, strings.TrimSpace(fmt.Sprintf("redis %s %.*s", c.host, maxNameInLabel, name))
 }
 
 // selectDB is SELECT.

@@ -92,7 +92,7 @@ func errBlocked(path string) error {
 // errRefused translates a refusal.
 func errRefused(r *lockstepv1.Refusal) error {
 	switch reason := r.GetReason(); {
-	case reason == lockstepv1.Reason_REASON_FORBIDDEN && strings.HasPrefix(r.GetLimit(), "force "):
+	case reason == lockstepv1.Reason_REASON_FORBIDDEN && r.GetPermission() == "force":
 		return errors.New("NOPERM the key belongs to another principal, and " + r.GetDetail())
 	case reason == lockstepv1.Reason_REASON_FORBIDDEN:
 		return fmt.Errorf("%w %s", errNoPerm, r.GetDetail())
@@ -105,7 +105,7 @@ func errRefused(r *lockstepv1.Refusal) error {
 		return fmt.Errorf("%w: %s", errMoving, r.GetDetail())
 	case reason == lockstepv1.Reason_REASON_MOVED:
 		return fmt.Errorf("%w: use the Redis port of cluster %s, whose nodes are %s",
-			errMoved, r.GetLimit(), strings.Join(r.GetAddresses(), ", "))
+			errMoved, r.GetCluster(), strings.Join(r.GetAddresses(), ", "))
 	default:
 		return errors.New("ERR " + r.GetDetail())
 	}

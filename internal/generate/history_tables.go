@@ -110,6 +110,8 @@ var omitted = []string{
 	"Grant.lease", "Event.lease", "SessionInfo.remaining_ns", "ListSessions.only", "ListSessions.without_leases",
 	// What only helps people to find a lock and its holder.
 	"ListLocks.search", "ListSessions.search", "Lock.waiting_since_ns", "Lock.attempts", "SessionInfo.ending",
+	"OpenSession.host", "AcquireLease.host", "ChangeKeys.host", "SessionInfo.host",
+	"OpenSession.client_kind", "AcquireLease.client_kind", "SessionInfo.client_kind",
 	"Acquire.link", "AcquireLease.link",
 	"Grant.link", "Grant.trace_id", "Event.label", "Deadlock.Link.label",
 	// What only get-acl returns.

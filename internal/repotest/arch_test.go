@@ -200,7 +200,7 @@ var rules = []rule{
 		"nodes/describe", "internal/diagnosis",
 	}, "it serves clients and reaches no disk"},
 	{"nodes/nodestest", []string{"nodes/...", "engine/...", "api/...", "transport/..."}, "it runs whole nodes, for tests"},
-	{"nodes/admin", []string{"api/..."}, "health checks need no lock"},
+	{"nodes/admin", []string{"nodes", "api/..."}, "health checks need no lock"},
 	{
 		"nodes",
 		[]string{"nodes/...", "engine/...", "api/...", "transport/...", "internal/probe"},

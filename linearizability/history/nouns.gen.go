@@ -185,6 +185,12 @@ type Result struct {
 	RetryAfter    time.Duration  `json:"retry_after_ns,omitzero"`
 	Position      Position       `json:"position,omitzero"`
 	Age           uint64         `json:"age,omitzero"`
+	Quota         uint32         `json:"quota,omitzero"`
+	Permission    string         `json:"permission,omitzero"`
+	Path          string         `json:"path,omitzero"`
+	EndReason     EndReason      `json:"end_reason,omitzero"`
+	Cluster       string         `json:"cluster,omitzero"`
+	Unconfirmed   bool           `json:"unconfirmed,omitzero"`
 	Session       uint64         `json:"session,omitzero"`
 	TTL           time.Duration  `json:"ttl_ns,omitzero"`
 	Grace         time.Duration  `json:"grace_ns,omitzero"`

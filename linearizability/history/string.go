@@ -95,7 +95,8 @@ func (r Result) String() string {
 		}
 		token = 0
 	}
-	return s + set("", r.Reason, "", r.Code, "limit", r.Limit, "", r.Cancel,
+	return s + set("", r.Reason, "", r.Code, "limit", r.Limit, "quota", r.Quota, "permission", r.Permission, "on", r.Path,
+		"", r.EndReason, "cluster", r.Cluster, "unconfirmed", r.Unconfirmed, "", r.Cancel,
 		"session", r.Session, "token", token,
 		"waiter", r.Waiter, "ahead", r.Ahead, "remaining", r.Remaining, "version", r.Version,
 		"changed", r.Changed, "keys", r.Keys, "at", r.Position)

@@ -44,7 +44,7 @@ func (s *Service) acquire(x *session, c *history.Command) history.Result {
 	w.age = s.ageOf(x, c)
 	w.places = s.places(w.requested...)
 	if len(w.places) > maxPlaces {
-		return s.refuseFor(history.ReasonResourceExhausted, limitPlaces) // without a hint to try again
+		return s.overLimit(history.ReasonResourceExhausted, limitPlaces, 0) // without a hint to try again
 	}
 	w.key = s.keyOf(w, s.lastWaiter+1)
 	now := s.free(w)

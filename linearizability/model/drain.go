@@ -63,9 +63,11 @@ func (s *Service) refuseUses(uses ...use) history.Result {
 		slotted := t.routes.of(namespaceOf(first)).spread || t.routes.of(namespaceOf(u.path)).spread
 		switch owner := t.routes.Find(u.path).Cluster; {
 		case i == 0 && owner != "" && owner != t.cluster:
-			return s.refuseFor(history.ReasonMoved, owner)
+			r := s.refuse(history.ReasonMoved)
+			r.Cluster = owner
+			return r
 		case !t.confirmed:
-			return s.moving("unconfirmed", retryHint)
+			return s.moving(retryHint)
 		case t.routes.of(u.path).spread:
 			return s.refuse(history.ReasonSpread)
 		case owner != t.cluster, slotted && (namespaceOf(first) != namespaceOf(u.path) || Slot(first) != Slot(u.path)):
@@ -73,13 +75,14 @@ func (s *Service) refuseUses(uses ...use) history.Result {
 		}
 	}
 	if s.drain.number != 0 && slices.ContainsFunc(uses, func(u use) bool { return u.isNew && t.routes.contains(s.drain.of, u.path) }) {
-		return s.moving("", movingHint)
+		return s.moving(movingHint)
 	}
 	return history.Result{}
 }
 
-func (s *Service) moving(why string, hint time.Duration) history.Result {
-	r := s.refuseFor(history.ReasonMoving, why)
+func (s *Service) moving(hint time.Duration) history.Result {
+	r := s.refuse(history.ReasonMoving)
+	r.Unconfirmed = !s.table.confirmed
 	r.RetryAfter = hint
 	return r
 }

@@ -2,7 +2,6 @@ package model
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -115,10 +114,6 @@ func (s *Service) unreadable(c *history.Command) history.Result {
 		}
 	}
 	return history.Result{}
-}
-
-func (s *Service) lacks(right history.Rights, path string) history.Result {
-	return s.refuseFor(history.ReasonForbidden, fmt.Sprintf("%v at %s", right, path))
 }
 
 // checkKeyAction refuses the change of a key that is as expected. Otherwise the result is zero.

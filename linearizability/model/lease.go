@@ -51,7 +51,7 @@ func invalidLease(c *history.Command) bool {
 // acquireLease begins a lease, or tells a retry what has become of it.
 func (s *Service) acquireLease(c *history.Command) history.Result {
 	if r := s.receiptOf(c.SecretHash); r != nil {
-		return s.refuseFor(r.reason, r.limit)
+		return s.refusalIn(r)
 	}
 	asked := *c
 	asked.Label, asked.Wait = "", 0
@@ -95,8 +95,8 @@ func (s *Service) beginLease(c *history.Command, asked history.Command) *session
 
 // ask grants, queues or refuses the request of a new lease.
 func (s *Service) ask(x *session, c *history.Command) history.Result {
-	if missing := s.missingRight(x, acquireOf(c)); missing != "" {
-		return s.refuseFor(history.ReasonForbidden, missing)
+	if denied := s.authorize(x, acquireOf(c)); denied.Reason != 0 {
+		return denied
 	}
 	if r := s.checkLeaseValue(c); r.Reason != 0 {
 		return r
@@ -168,7 +168,9 @@ func (s *Service) leaseEnded(why history.EndReason) history.Result {
 	if why == history.EndWaitTimedOut {
 		return s.refuse(history.ReasonTimedOut)
 	}
-	return s.refuseFor(history.ReasonLeaseEnded, strings.ReplaceAll(why.String(), "-", " "))
+	r := s.refuse(history.ReasonLeaseEnded)
+	r.EndReason = why
+	return r
 }
 
 // unclaimed counts the leases of a principal whose grants no answer has had.

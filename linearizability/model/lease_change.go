@@ -63,7 +63,7 @@ func (s *Service) releaseLease(c *history.Command) history.Result {
 // noLease refuses a secret that no lease has.
 func (s *Service) noLease(secretHash string) history.Result {
 	if r := s.receiptOf(secretHash); r != nil && r.reason == history.ReasonLeaseEnded {
-		return s.refuseFor(r.reason, r.limit)
+		return s.refusalIn(r)
 	}
 	return s.refuse(history.ReasonLeaseUnknown)
 }
@@ -85,7 +85,7 @@ func (s *Service) forbidsLease(principal string, x *session) history.Result {
 		locks = append(locks, w.requested...)
 	}
 	if slices.ContainsFunc(locks, func(r history.LockRequest) bool { return !s.acl.May(principal, history.Acquire, r.Path) }) {
-		return s.refuseFor(history.ReasonForbidden, "acquire at the locks of this lease")
+		return s.lacks(history.Acquire, "")
 	}
 	return history.Result{}
 }

@@ -1,8 +1,6 @@
 package model
 
 import (
-	"fmt"
-
 	"lockstep/linearizability/history"
 )
 
@@ -29,7 +27,7 @@ func (s *Service) open(c *history.Command) history.Result {
 	case s.acl.powerless(c.Principal):
 		return s.refuse(history.ReasonForbidden)
 	case quota > 0 && used >= quota:
-		return s.refuseFor(history.ReasonQuota, fmt.Sprintf("%d sessions of this principal", quota))
+		return s.overLimit(history.ReasonQuota, "sessions of this principal", quota)
 	}
 	if limit := s.exceeded(c.Principal, limitSessions, uint64(s.limits.Sessions), len(s.sessions)-len(s.leases)+1, own); limit != "" {
 		return s.exhausted(limit)

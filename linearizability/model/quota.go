@@ -1,7 +1,6 @@
 package model
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -35,9 +34,9 @@ func (s *Service) overQuota(w *waiter, waits bool) history.Result {
 	waiters := s.acl.quota(principal, func(q history.Quota) uint32 { return q.Waiters })
 	switch {
 	case locks > 0 && s.addsLocks(w) && used.Locks+len(w.requested) > locks:
-		return s.refuseFor(history.ReasonQuota, fmt.Sprintf("%d locks held or waited for by this principal", locks))
+		return s.overLimit(history.ReasonQuota, "locks held or waited for by this principal", locks)
 	case waiters > 0 && waits && used.Waiters >= waiters:
-		return s.refuseFor(history.ReasonQuota, fmt.Sprintf("%d waiting requests of this principal", waiters))
+		return s.overLimit(history.ReasonQuota, "waiting requests of this principal", waiters)
 	}
 	return history.Result{}
 }
@@ -62,7 +61,7 @@ func (s *Service) overNamespaceQuota(path string, more int) history.Result {
 	if more == 0 || quota == 0 || len(s.paths(namespace))+more <= int(quota) {
 		return history.Result{}
 	}
-	return s.refuseFor(history.ReasonQuota, fmt.Sprintf("%d locks in use in %s", quota, namespace))
+	return s.overLimit(history.ReasonQuota, "locks in use in "+namespace, int(quota))
 }
 
 // validACL reports whether a list is complete, in order and without retries.

@@ -18,7 +18,18 @@ type receipt struct {
 	// principal is charged for it.
 	principal string
 	reason    history.Reason
-	limit     string
+	// The remaining fields are those of history.Result.
+	limit, permission, path string
+	quota                   uint32
+	endReason               history.EndReason
+}
+
+func (s *Service) refusalIn(r *receipt) history.Result {
+	refusal := s.refuse(r.reason)
+	refusal.Limit, refusal.Quota = r.limit, r.quota
+	refusal.Permission, refusal.Path = r.permission, r.path
+	refusal.EndReason = r.endReason
+	return refusal
 }
 
 func (s *Service) receiptOf(hash string) *receipt {
@@ -26,7 +37,10 @@ func (s *Service) receiptOf(hash string) *receipt {
 }
 
 func (s *Service) keepReceipt(hash, principal string, refusal history.Result) {
-	r := &receipt{at: s.now, hash: hash, principal: principal, reason: refusal.Reason, limit: refusal.Limit}
+	r := &receipt{
+		at: s.now, hash: hash, principal: principal, reason: refusal.Reason, endReason: refusal.EndReason,
+		limit: refusal.Limit, quota: refusal.Quota, permission: refusal.Permission, path: refusal.Path,
+	}
 	i, _ := slices.BinarySearchFunc(s.receipts, r, func(a, b *receipt) int {
 		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.hash, b.hash))
 	})

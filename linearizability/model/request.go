@@ -51,8 +51,8 @@ func (s *Service) request(c *history.Command) history.Result {
 		return kept.result
 	}
 	result := s.misrouted(x, c)
-	if missing := s.missingRight(x, c); missing != "" {
-		result = s.refuseFor(history.ReasonForbidden, missing)
+	if denied := s.authorize(x, c); denied.Reason != 0 {
+		result = denied
 	} else if result.Reason == 0 {
 		result = requests[c.Kind].perform(s, x, c)
 	}

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -88,11 +87,11 @@ func (s *Service) mayWait(w *waiter) bool {
 	})
 }
 
-// missingRight returns the right that a request needs and its principal lacks, or "".
-func (s *Service) missingRight(x *session, c *history.Command) string {
+// authorize denies a request that the ACL does not allow. Otherwise it returns the zero Result.
+func (s *Service) authorize(x *session, c *history.Command) history.Result {
 	below := s.acl.quota(x.principal, func(q history.Quota) uint32 { return q.PriorityBelow })
 	if c.Kind == history.CommandAcquire && below > 0 && int(c.Priority) >= below {
-		return fmt.Sprintf("to a priority of %d or more", below)
+		return s.overLimit(history.ReasonForbidden, "priority", below)
 	}
 	right, path := requests[c.Kind].right, c.Path
 	switch c.Kind { //nolint:exhaustive // the row says all about the other requests
@@ -104,26 +103,33 @@ func (s *Service) missingRight(x *session, c *history.Command) string {
 		}
 	case history.CommandConvert:
 		if g := s.grantNamed(x, c.Owner, c.Path, c.Token); g != nil && !history.Adds(c.Mode, g.mode) {
-			return ""
+			return history.Result{}
 		}
 	case history.CommandRevoke:
 		if g := s.holder(c.Path, c.Token); g != nil && g.session == s.nobody && g.maker == x.principal {
-			return "" // it left the lock behind
+			return history.Result{} // it left the lock behind
 		}
 	case history.CommandSetACL, history.CommandInitRoutes, history.CommandSetClusters, history.CommandSetRoutes, history.CommandSpread,
 		history.CommandDrain, history.CommandCopyValues, history.CommandGiveRange:
 		path = everything
 	}
 	if right == 0 || s.acl.May(x.principal, right, path) {
-		return ""
+		return history.Result{}
 	}
-	return fmt.Sprintf("%v at %s", right, path)
+	return s.lacks(right, path)
 }
 
-// refuseFor refuses a request and names what it exceeds or lacks.
-func (s *Service) refuseFor(reason history.Reason, limit string) history.Result {
+// lacks denies a request because its principal lacks a permission on path.
+func (s *Service) lacks(permission history.Rights, path string) history.Result {
+	r := s.refuse(history.ReasonForbidden)
+	r.Permission, r.Path = permission.String(), path
+	return r
+}
+
+// overLimit rejects a request that exceeds a limit. quota is 0 unless the ACL sets that limit.
+func (s *Service) overLimit(reason history.Reason, limit string, quota int) history.Result {
 	r := s.refuse(reason)
-	r.Limit = limit
+	r.Limit, r.Quota = limit, uint32(quota)
 	return r
 }
 

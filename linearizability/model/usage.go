@@ -51,7 +51,7 @@ func (s *Service) usageBy(counts func(principal string) bool) (u Usage) {
 	}
 	for _, r := range s.receipts {
 		if counts(r.principal) {
-			u.Memory += memoryOfReceipt * (1 + 2*len(r.limit)/memoryOfReceipt)
+			u.Memory += memoryOfReceipt * (1 + 2*(len(r.limit)+len(r.path))/memoryOfReceipt)
 		}
 	}
 	lock := func(path, who string) {

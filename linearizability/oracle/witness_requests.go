@@ -118,7 +118,7 @@ func (w *witness) answer(l history.Line, e history.Answer) {
 		a.decided = true
 		w.negative(l, e.Client, a, e.Result)
 	case ofLease(&a.command) && e.Result.Reason == history.ReasonForbidden &&
-		e.Result.Limit == "": // the leader keeps principals without any right out of the log
+		e.Result.Permission == "" && e.Result.Limit == "": // the leader keeps principals without any right out of the log
 		a.decided = true
 		w.checked()
 		if w.aclHistory.meets(e.Client, "", w.aclHistory.known(a.first), l.Seq) {
@@ -181,9 +181,6 @@ func follows(told, decided history.Result) bool {
 // deadlock form one; the engine's own tests do.
 func sameResult(a, b history.Result) bool {
 	a.Detail, b.Detail = "", ""
-	if a.Reason == history.ReasonRoutes {
-		a.Limit, b.Limit = "", ""
-	}
 	a.Links, b.Links = history.VictimOf(a.Links), history.VictimOf(b.Links)
 	return a == b
 }

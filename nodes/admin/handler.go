@@ -1,12 +1,14 @@
 package admin
 
 import (
+	"errors"
 	"io"
 	"net/http"
 
 	"google.golang.org/protobuf/encoding/protojson"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes"
 )
 
 // Node is the node to report on. *nodes.Node implements it.
@@ -25,7 +27,8 @@ type Node interface {
 //
 //	/healthz   200 while the node runs, else 503: restart it
 //	/readyz    200 while it can serve clients, else 503: send them elsewhere
-//	/may-stop  200 if the cluster would keep its quorum without it, else 503: wait
+//	/may-stop  200 if the cluster would keep its quorum without it, else 503: wait;
+//	           409 if waiting cannot help because the cluster has too few voters
 //	/status    the node's status as JSON; 64-bit numbers are strings
 func Handler(node Node) http.Handler {
 	mux := http.NewServeMux()
@@ -40,7 +43,11 @@ func check(ask func() error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		if err := ask(); err != nil {
-			w.WriteHeader(http.StatusServiceUnavailable)
+			code := http.StatusServiceUnavailable
+			if errors.Is(err, nodes.ErrFewVoters) {
+				code = http.StatusConflict
+			}
+			w.WriteHeader(code)
 			io.WriteString(w, err.Error()+"\n")
 			return
 		}

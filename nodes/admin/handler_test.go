@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes"
 	"lockstep/nodes/admin"
 )
 
@@ -37,6 +38,8 @@ func TestChecks(t *testing.T) {
 	}{
 		"healthy":           {node{}, "/healthz", http.StatusOK},
 		"stopping":          {node{healthy: errors.New("stopping")}, "/healthz", http.StatusServiceUnavailable},
+		"needed for quorum": {node{ready: nodes.ErrNoQuorum}, "/may-stop", http.StatusServiceUnavailable},
+		"too few voters":    {node{ready: nodes.ErrFewVoters}, "/may-stop", http.StatusConflict},
 		"ready":             {node{}, "/readyz", http.StatusOK},
 		"no leader":         {node{ready: errors.New("no leader")}, "/readyz", http.StatusServiceUnavailable},
 		"runs, not ready":   {node{ready: errors.New("no leader")}, "/healthz", http.StatusOK},

@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"cmp"
 	"strings"
 	"sync"
 	"time"
@@ -288,7 +287,6 @@ func (c *Collector) Note(r Record) {
 	r.Path = clip(r.Path)
 	r.Client = clip(r.Client)
 	r.Reason = clip(r.Reason)
-	r.Host = cmp.Or(r.Host, hostOf(r.Client))
 	if c.admit(account, c.through) {
 		c.put(&r)
 	}

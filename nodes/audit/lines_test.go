@@ -58,10 +58,11 @@ func (s *server) applyRelayed(note []byte, commands ...engine.Command) []engine.
 	return s.replica.Apply(s.index, 3, data).(*replica.Applied).Outcome.Results
 }
 
-func (s *server) open(principal, label string) engine.SessionID {
+func (s *server) open(principal, host, label string) engine.SessionID {
 	s.sequence++
 	result := s.apply(&engine.OpenSession{
 		SecretHash: [32]byte{byte(s.sequence), 1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal, Label: label,
+		Host: host,
 	})
 	return result[0].(*engine.Opened).Session
 }
@@ -138,7 +139,7 @@ func TestDroppingOwnKeysIsEverydayUse(t *testing.T) {
 // The format of the lines is documented, and other programs read them.
 func TestEveryActionHasItsLine(t *testing.T) {
 	s := newServer(t, audit.Position{}, audit.Position{})
-	ci, ops := s.open("ci", "ci@build-7[4711] make"), s.open("alice", "alice@laptop[12] release")
+	ci, ops := s.open("ci", "build-7", "ci@build-7[4711] make"), s.open("alice", "laptop", "alice@laptop[12] release")
 
 	token := s.acquire(ci, "/deploy", engine.Shared)
 	s.apply(&engine.Convert{Request: s.of(ci), Owner: engine.OwnerID(s.sequence - 1), Path: "/deploy", Token: token, Mode: engine.Exclusive})
@@ -169,13 +170,14 @@ func TestEveryActionHasItsLine(t *testing.T) {
 	s.apply(&engine.Tick{Term: 3})
 	s.apply(&engine.ExpireSession{Term: 3, Session: ci})
 	s.apply(&engine.Tick{Term: 3})
-	s.apply(&engine.EndSession{Request: s.of(s.open("ci", "a program"))})
-	s.useLeases(s.open("alice", "alice@laptop[14] release"))
+	s.apply(&engine.EndSession{Request: s.of(s.open("ci", "", "a program"))})
+	s.useLeases(s.open("alice", "laptop", "alice@laptop[14] release"))
 	s.useKeys()
 	s.apply(&engine.RequireRoutes{Federation: "shop", Cluster: "east"})
 
 	s.collector.Note(audit.Record{
-		Action: audit.MembersChanged, Principal: "alice", Client: "alice@laptop[13] members", Reason: "add n4 at 10.0.0.4:7411",
+		Action: audit.MembersChanged, Principal: "alice", Host: "laptop", Client: "alice@laptop[13] members",
+		Reason: "add n4 at 10.0.0.4:7411",
 	})
 	s.collector.Note(audit.Record{Action: audit.Refused, Principal: "ci", Path: "/secret", Reason: "no right to acquire"})
 	s.collector.Note(audit.Record{Action: audit.ConnectionRefused, Host: "192.0.2.7:5000", Reason: "unknown authority"})
@@ -197,7 +199,7 @@ func TestEveryActionHasItsLine(t *testing.T) {
 
 func TestTimeOfAHoldIncludesOutages(t *testing.T) {
 	s := newServer(t, audit.Position{}, audit.Position{})
-	ci := s.open("ci", "a program")
+	ci := s.open("ci", "", "a program")
 	token := s.acquire(ci, "/a", engine.Exclusive)
 	log := s.time
 	s.time += time.Minute // the leader's clock goes on, and log time does not
@@ -222,7 +224,7 @@ func TestLinesCannotControlATerminal(t *testing.T) {
 // After a restart, a replica applies the entries since the last snapshot again.
 func TestReplayedEntriesAreRecordedOnce(t *testing.T) {
 	run := func(s *server) {
-		session := s.open("ci", "")
+		session := s.open("ci", "", "")
 		s.acquire(session, "/a", engine.Exclusive)
 		s.apply(&engine.EndSession{Request: s.of(session)}) // two records
 	}
@@ -254,7 +256,7 @@ func TestJoiningNodeRecordsTheEpochOfTheCluster(t *testing.T) {
 		s.lines()
 		require.NoError(t, s.replica.Restore(40, 3, bytes.NewReader(snapshot.Bytes())))
 		s.index = 40
-		s.open("ci", "")
+		s.open("ci", "", "")
 		return s.lines()
 	}
 	lines := splitLines(join(audit.Position{}, audit.Position{}))
@@ -270,7 +272,7 @@ func TestJoiningNodeRecordsTheEpochOfTheCluster(t *testing.T) {
 // A restore may keep the audit log of its node. The events that led to the restored state are in it.
 func TestRestoreThatKeepsTheLogLeavesNoGap(t *testing.T) {
 	old := newServer(t, audit.Position{}, audit.Position{})
-	session := old.open("ci", "")
+	session := old.open("ci", "", "")
 	old.acquire(session, "/a", engine.Exclusive)
 	var snapshot bytes.Buffer
 	old.replica.Locked(func(e *engine.Engine) {
@@ -284,7 +286,7 @@ func TestRestoreThatKeepsTheLogLeavesNoGap(t *testing.T) {
 		require.NoError(t, s.replica.Restore(old.index, 3, bytes.NewReader(snapshot.Bytes())))
 		s.index = old.index
 		for range entries {
-			s.open("ci", "")
+			s.open("ci", "", "")
 		}
 		return splitLines(s.lines())
 	}

@@ -89,7 +89,7 @@ type Record struct {
 	Action Action    `json:"action"`
 	Path   string    `json:"path,omitempty"`
 	// Principal is from the certificate of the client. Client is what the client says about itself,
-	// and Host the part of it that names the machine.
+	// and Host is the name or address of its machine.
 	Principal string `json:"principal,omitempty"`
 	Host      string `json:"host,omitempty"`
 	Client    string `json:"client,omitempty"`

@@ -35,7 +35,7 @@ func fileOf(from, to uint64) string {
 			Position: audit.Position{Epoch: 1, Index: index, N: 1},
 		}
 		if index%2 == 0 {
-			r.Path, r.By = "/a/b", "alice"
+			r.Path, r.By = "/a/bc", "alice"
 		}
 		text = audit.AppendLine(text, &r)
 	}
@@ -58,8 +58,8 @@ func TestSearchSelects(t *testing.T) {
 		"everything":       {audit.Query{Prefix: "/"}, []uint64{8, 7, 6, 5, 4, 3, 2, 1}},
 		"below":            {audit.Query{Prefix: "/a"}, []uint64{8, 7, 6, 5, 4, 3, 2, 1}},
 		"exactly":          {audit.Query{Prefix: "/a", Exact: true}, []uint64{7, 5, 3, 1}},
-		"a deeper lock":    {audit.Query{Prefix: "/a/b"}, []uint64{8, 6, 4, 2}},
-		"half a segment":   {audit.Query{Prefix: "/a/"}, nil},
+		"a deeper lock":    {audit.Query{Prefix: "/a/bc"}, []uint64{8, 6, 4, 2}},
+		"half a segment":   {audit.Query{Prefix: "/a/b"}, nil},
 		"operator":         {audit.Query{Prefix: "/", Principal: "alice"}, []uint64{8, 6, 4, 2}},
 		"action":           {audit.Query{Prefix: "/", Actions: []audit.Action{audit.Broken}}, nil},
 		"since":            {audit.Query{Prefix: "/", Since: noon.Add(6 * time.Minute)}, []uint64{8, 7, 6}},

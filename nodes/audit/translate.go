@@ -3,7 +3,6 @@ package audit
 import (
 	"cmp"
 	"fmt"
-	"strings"
 	"time"
 
 	"lockstep/engine"
@@ -17,8 +16,6 @@ const maxRevoking = 10_000
 type Translator struct {
 	// revoking holds the pending revocations by token. The grant ends later, in another entry.
 	revoking map[engine.Token]revocation
-	// host is the one in the label of the last record.
-	label, host string
 }
 
 // revocation says who revokes a grant, and where that request came from.
@@ -56,12 +53,9 @@ func (t *Translator) record(ev *item) Record {
 		r.Mode = ev.mode.String()
 	}
 	if ev.client != nil {
-		if ev.client.Label != t.label {
-			t.label, t.host = ev.client.Label, hostOf(ev.client.Label)
-		}
 		r.Principal = ev.client.Principal
-		r.Client = t.label
-		r.Host = t.host
+		r.Client = ev.client.Label
+		r.Host = ev.client.Host
 		r.Lease = ev.client.Lease
 	}
 	if ev.reason != 0 && ev.reason != engine.EndReleased {
@@ -134,16 +128,6 @@ func (r *Record) caused(by *engine.Revoker) {
 	if r.Action != Expired {
 		r.Reason = by.Reason
 	}
-}
-
-// hostOf returns the host in a label such as "ci@build-7[4711] make", or "" if the label has another form.
-func hostOf(label string) string {
-	name, _, found := strings.Cut(label, "[")
-	_, host, at := strings.Cut(name, "@")
-	if !found || !at || strings.ContainsAny(name, " ") {
-		return ""
-	}
-	return host
 }
 
 // describe formats rules as `lockstep policy` sets them.

@@ -51,7 +51,7 @@ var situations = []situation{
 	{name: "lease of several locks, never extended", session: leased + ` grants: 50 ttl_ns: 90s`, grant: timed},
 	{name: "restored lease", session: leased, grant: timed, details: engine.GrantDetails{Final: true}},
 	{name: "lease without an end", session: leased},
-	{name: "Terraform, below", session: leased + ` label: "Terraform of ann"`, grant: `path: "/a/b/#state"`},
+	{name: "Terraform, below", session: leased + ` label: "Terraform of ann" client_kind: "terraform"`, grant: `path: "/a/b/#state"`},
 	{
 		name: "Redis key", session: leased, grant: timed, details: engine.GrantDetails{Key: true},
 		explanation: `lock {attempts {granted: 9 refused: 91 refused_since_ns: 50s}}`,

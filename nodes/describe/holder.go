@@ -2,7 +2,6 @@ package describe
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -72,7 +71,7 @@ func (h *holder) stays() bool { return h.grant.GetPersistent() && !h.asked() }
 
 // terraform reports whether this is the lock that the HTTP API takes for a state of Terraform.
 func (h *holder) terraform() bool {
-	return h.kind() == endlessLease && strings.HasSuffix(h.grant.GetPath(), "/#state") && strings.HasPrefix(h.session.GetLabel(), "Terraform")
+	return h.kind() == endlessLease && h.session.GetClientKind() == lockstepv1.ClientKindTerraform
 }
 
 func (h *holder) silence() time.Duration {

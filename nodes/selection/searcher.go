@@ -41,7 +41,7 @@ func (f *clientFilter) matches(id engine.SessionID, c *engine.Client) bool {
 	if !f.client.in(c.Label) && !f.client.in(c.Principal) {
 		return false
 	}
-	if f.host.empty() || f.host.in(hostIn(c.Label)) {
+	if f.host.empty() || f.host.in(c.Host) {
 		return true
 	}
 	if c.Lease { // it has no connection

@@ -19,15 +19,15 @@ import (
 	"lockstep/nodes/attempts"
 )
 
-// hosts has the host of each label.
+// hosts maps the label of each test client to its host.
 var hosts = map[string]string{
 	"ann@Desk[17] make build":               "Desk",
 	"build-7[2] lock":                       "build-7",
 	"curl/8.5 at 10.0.0.7":                  "10.0.0.7",
 	"python desk.py, pid 7 on ΟΔΟΣ":         "ΟΔΟΣ",
 	"redis 10.0.0.8 ann":                    "10.0.0.8",
-	"Terraform of ann@build-9 at 10.0.0.10": "build-9 at 10.0.0.10",
-	"nightly build":                         "nightly build",
+	"Terraform of ann@build-9 at 10.0.0.10": "build-9",
+	"nightly build":                         "",
 	"":                                      "",
 }
 
@@ -58,7 +58,9 @@ func (b *bed) do(c engine.Command) engine.Result {
 func (b *bed) secret() [32]byte { return sha256.Sum256(fmt.Append(nil, b.Index())) }
 
 func (b *bed) open(principal, label string) {
-	b.do(&engine.OpenSession{SecretHash: b.secret(), TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal, Label: label})
+	b.do(&engine.OpenSession{
+		SecretHash: b.secret(), TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal, Label: label, Host: hosts[label],
+	})
 }
 
 func (b *bed) header(id engine.SessionID) engine.Request {
@@ -95,8 +97,9 @@ func drawSearcher(t *rapid.T) *Searcher {
 			b.do(&engine.Acquire{Request: b.header(id), Owner: engine.OwnerID(i + 1), Path: path, Mode: mode, Wait: engine.WaitForever})
 			continue
 		}
+		label := oneOf(t, labels...)
 		b.do(&engine.AcquireLease{
-			SecretHash: b.secret(), Principal: oneOf(t, "root", "ann"), Label: oneOf(t, labels...), Path: path, Mode: mode,
+			SecretHash: b.secret(), Principal: oneOf(t, "root", "ann"), Label: label, Host: hosts[label], Path: path, Mode: mode,
 			Wait: engine.WaitForever, Hold: oneOf(t, 4*time.Second, 0, time.Hour),
 		})
 	}
@@ -219,13 +222,6 @@ func TestWhatIsAboutToEnd(t *testing.T) {
 	require.False(t, ending(&engine.SessionInfo{State: engine.SessionAlive, Lease: true}, forever))
 }
 
-func FuzzHostIn(f *testing.F) {
-	for label := range hosts {
-		f.Add(label)
-	}
-	f.Fuzz(func(t *testing.T, label string) { require.Contains(t, label, hostIn(label)) })
-}
-
 // BenchmarkSearch searches 100,000 locks. Each has a lease of its own, and their paths are in random order, which is the worst case.
 func BenchmarkSearch(b *testing.B) {
 	d := newBed()
@@ -233,7 +229,7 @@ func BenchmarkSearch(b *testing.B) {
 		d.now++
 		secret := d.secret()
 		require.IsType(b, &engine.Leased{}, d.do(&engine.AcquireLease{
-			SecretHash: secret, Principal: "shop", Label: fmt.Sprintf("app@host-%d[%d] worker", i%100, i),
+			SecretHash: secret, Principal: "shop", Label: fmt.Sprintf("app@host-%d[%d] worker", i%100, i), Host: fmt.Sprint("host-", i%100),
 			Path: fmt.Sprintf("/orders/eu/%x", secret[:8]), Mode: engine.Exclusive, Hold: time.Hour,
 		}))
 	}

@@ -25,7 +25,7 @@ func (s *Searcher) Sessions(candidates iter.Seq[engine.SessionInfo], request *lo
 	total, ends := 0, s.leaseEnds(m.GetEnding())
 	for info := range candidates {
 		s.Step()
-		c := engine.Client{Principal: info.Principal, Label: info.Label, Lease: info.Lease}
+		c := engine.Client{Principal: info.Principal, Label: info.Label, Host: info.Host, Lease: info.Lease}
 		if info.Lease && request.GetWithoutLeases() || !f.matches(info.ID, &c) || m.GetEnding() && !ending(&info, s.remaining(&info, ends)) {
 			continue
 		}

@@ -2,7 +2,6 @@ package selection
 
 import (
 	"bytes"
-	"strings"
 	"unicode"
 	"unicode/utf8"
 )
@@ -34,24 +33,4 @@ func appendFolded(dst []byte, text string) []byte {
 		}
 	}
 	return dst
-}
-
-// hostIn returns the host in a label that one of Lockstep's clients or gateways has made. It returns other labels whole.
-func hostIn(label string) string {
-	first, rest, _ := strings.Cut(label, " ")
-	if first == "redis" { // "redis host name"
-		host, _, _ := strings.Cut(rest, " ")
-		return host
-	}
-	if i := strings.IndexByte(first, '['); i > 0 && strings.HasSuffix(first, "]") { // "user@host[pid] program"
-		return first[strings.LastIndexByte(first[:i], '@')+1 : i]
-	}
-	if first == "Terraform" { // "Terraform of user@host at address"
-		return rest[strings.IndexByte(rest, '@')+1:]
-	}
-	i := strings.LastIndexByte(label, ' ') + 1
-	if strings.HasSuffix(label[:i], " at ") || strings.HasSuffix(label[:i], " on ") { // "program at host"
-		return label[i:]
-	}
-	return label
 }

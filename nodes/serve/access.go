@@ -191,11 +191,18 @@ func (q *request) usesOwnSecret() (uses bool) {
 func (q *request) checkReadAccess() *engine.Refused {
 	switch who := q.row.who; {
 	case who == readsBelow && q.path != "" && !q.view.ReadsAnyBelow(q.path), who == readsLock && !q.view.Reads(q.path):
-		return forbid("%q may not read %s: ask an operator for the right", q.Principal(), q.path)
+		return q.forbidRead("%q may not read %s: ask an operator for the right")
 	case who == readsHistory && !q.conn.rights(q.server).May(rights.Read, q.path): // the other nodes trust this one
-		return forbid("%q may not read the history of %s: name a path that you may read, or ask an operator for the right", q.Principal(), q.path)
+		return q.forbidRead("%q may not read the history of %s: name a path that you may read, or ask an operator for the right")
 	}
 	return nil
+}
+
+// forbidRead denies a read. format takes the principal and the path.
+func (q *request) forbidRead(format string) *engine.Refused {
+	refused := forbid(format, q.Principal(), q.path)
+	refused.Cause = engine.Cause{Permission: rights.Read, Path: q.path}
+	return refused
 }
 
 func forbid(format string, args ...any) *engine.Refused {

@@ -32,8 +32,8 @@ func (l *lastNote) Note(r audit.Record) { l.record = r }
 func TestRecordOfARefusalHasOnlyARealPath(t *testing.T) {
 	log := new(lastNote)
 	q := &request{Caller: &Caller{server: &Server{audit: log}, conn: new(conn)}}
-	for right, path := range map[string]string{"acquire at /deploy": "/deploy", "acquire at the locks of this lease": ""} {
-		q.noteIfForbidden(&engine.Refused{Reason: engine.ReasonForbidden, Limit: right})
+	for _, path := range []string{"/deploy", ""} {
+		q.noteIfForbidden(&engine.Refused{Reason: engine.ReasonForbidden, Cause: engine.Cause{Permission: rights.Acquire, Path: path}})
 		assert.Equal(t, path, log.record.Path)
 	}
 }

@@ -32,7 +32,7 @@ func whole() []*lockstepv1.ClientFrame {
 			Header: h, Range: root, Values: []*lockstepv1.CopiedValue{{Path: "/a", Data: []byte("v"), Version: 1, Principal: "p"}},
 		}}},
 		{Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: &lockstepv1.OpenSession{
-			Secret: secret, TtlNs: int64(10 * time.Second), GraceNs: int64(4 * time.Second), Label: "l",
+			Secret: secret, TtlNs: int64(10 * time.Second), GraceNs: int64(4 * time.Second), Label: "l", Host: "h", ClientKind: "k",
 		}}},
 		{Body: &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{Session: 1, Secret: secret}}},
 		{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
@@ -53,13 +53,14 @@ func whole() []*lockstepv1.ClientFrame {
 			Revoked: []*lockstepv1.RevokedCertificate{{Principal: "p", Serial: "1"}},
 		}}}},
 		{Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: &lockstepv1.AcquireLease{
-			Secret: secret, Label: "l", Path: "/a", Mode: lockstepv1.Mode_MODE_EXCLUSIVE, Data: []byte("v"), Link: "http://l",
+			Secret: secret, Label: "l", Host: "h", ClientKind: "k",
+			Path: "/a", Mode: lockstepv1.Mode_MODE_EXCLUSIVE, Data: []byte("v"), Link: "http://l",
 		}}},
 		{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{Secret: secret, Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: secret, Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_AwaitLease{AwaitLease: &lockstepv1.AwaitLease{Secret: secret}}},
 		{Body: &lockstepv1.ClientFrame_ChangeKeys{ChangeKeys: &lockstepv1.ChangeKeys{
-			Secret: secret, Label: "l", Keys: []*lockstepv1.KeyChange{{Path: "/a", Data: []byte("v")}},
+			Secret: secret, Label: "l", Host: "h", Keys: []*lockstepv1.KeyChange{{Path: "/a", Data: []byte("v")}},
 		}}},
 		{Body: &lockstepv1.ClientFrame_ShareScript{ShareScript: &lockstepv1.ShareScript{Text: []byte("t"), Sha1: "0"}}},
 		{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{Header: h, Password: &lockstepv1.Password{
@@ -80,7 +81,9 @@ func whole() []*lockstepv1.ClientFrame {
 		}},
 		{Body: &lockstepv1.ClientFrame_ListRules{ListRules: &lockstepv1.ListRules{Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: "/a"}}},
-		{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: &lockstepv1.ChangeMember{Node: "n", Address: "a:1", Old: "o", Client: "c"}}},
+		{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: &lockstepv1.ChangeMember{
+			Node: "n", Address: "a:1", Old: "o", FromLeader: "l", Client: "c", Host: "h",
+		}}},
 		{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{
 			Prefix: "/a", Principal: "p", Before: &lockstepv1.HistoryPosition{Node: "n"},
 		}}},

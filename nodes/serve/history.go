@@ -39,11 +39,8 @@ func (q *request) noteIfForbidden(refused *engine.Refused) {
 	if refused.Reason != engine.ReasonNotYours && refused.Reason != engine.ReasonForbidden {
 		return
 	}
-	_, path, _ := strings.Cut(refused.Limit, " at ") // the missing right, such as "acquire at /deploy"
-	if !strings.HasPrefix(path, "/") {
-		path = "" // a refusal for another principal's lease has no path
-	}
-	if c, is := q.command.(*engine.AcquireLease); is && refused.Limit == "" && checkPath(c.Path) == "" {
+	path := refused.Path
+	if c, is := q.command.(*engine.AcquireLease); is && refused.Cause == (engine.Cause{}) && checkPath(c.Path) == "" {
 		path = c.Path // the principal has no right anywhere
 	}
 	r := audit.Record{
@@ -217,8 +214,8 @@ func (s *Server) History(ctx context.Context, m *lockstepv1.ListHistory, done fu
 // formatChange formats a membership change for the audit log.
 func formatChange(c *lockstepv1.ChangeMember) string {
 	change := strings.ToLower(strings.TrimPrefix(c.GetChange().String(), "CHANGE_"))
-	if c.GetOld() != "" {
-		change += " " + c.GetOld() + " ->"
+	if from := cmp.Or(c.GetOld(), c.GetFromLeader()); from != "" {
+		change += " " + from + " ->"
 	}
 	change += " " + c.GetNode()
 	if c.GetAddress() != "" {

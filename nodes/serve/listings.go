@@ -147,7 +147,7 @@ func listSessions(q *request) {
 		if s.Lease && m.GetWithoutLeases() {
 			continue
 		}
-		if !page.reserve(1, len(s.Principal)+len(s.Label)) {
+		if !page.reserve(1, len(s.Principal)+len(s.Label)+len(s.Host)+len(s.ClientKind)) {
 			out.More = true
 			break
 		}

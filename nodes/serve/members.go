@@ -20,7 +20,7 @@ func changeMember(q *request) {
 				what += ", which may not have taken effect"
 			}
 			q.server.note(audit.Record{
-				Address: q.conn.client.Address, Credential: q.conn.client.Serial,
+				Address: q.conn.client.Address, Credential: q.conn.client.Serial, Host: change.GetHost(),
 				Action: audit.MembersChanged, Principal: q.Principal(), Client: change.GetClient(), Reason: what, Relay: q.conn.key.node,
 			})
 		}

@@ -28,7 +28,7 @@ func (c *Caller) refusalFrame(refused *engine.Refused) *lockstepv1.NodeFrame {
 	table := c.server.Routes()
 	frame.GetRefusal().Federated = table != nil
 	if refused.Reason == engine.ReasonMoved && table != nil {
-		owner, _ := table.Clusters.Find(refused.Limit)
+		owner, _ := table.Clusters.Find(refused.Cluster)
 		frame.GetRefusal().Addresses = owner.Addresses
 		frame.GetRefusal().Detail += " (" + strings.Join(owner.Addresses, ", ") + ")"
 	}

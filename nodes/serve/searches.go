@@ -140,7 +140,7 @@ func searchSessions(q *request) {
 	out := &lockstepv1.SessionList{Info: q.view.info, Total: uint64(found.Total), More: found.More}
 	sessions, describe := q.view.SessionsAt(found.Items), q.describe()
 	for i := range sessions {
-		if !page.reserve(1, len(sessions[i].Principal)+len(sessions[i].Label)) {
+		if !page.reserve(1, len(sessions[i].Principal)+len(sessions[i].Label)+len(sessions[i].Host)+len(sessions[i].ClientKind)) {
 			out.More = true
 			break
 		}

@@ -117,6 +117,7 @@ func checkChange(f *lockstepv1.ClientFrame) string {
 	m := f.GetChangeMember()
 	return cmp.Or(
 		checkText("name of the node", m.GetNode(), engine.MaxNodeBytes), checkText("name of the old node", m.GetOld(), engine.MaxNodeBytes),
+		checkText("name of the leader", m.GetFromLeader(), engine.MaxNodeBytes), checkText("host", m.GetHost(), engine.MaxHostBytes),
 		checkText("address", m.GetAddress(), maxAddressBytes), checkText("description of the client", m.GetClient(), engine.MaxLabelBytes),
 	)
 }

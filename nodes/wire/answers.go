@@ -23,7 +23,7 @@ func Answer(result engine.Result) *lockstepv1.NodeFrame {
 //lockstep:copy toOpened(*engine.Opened) *lockstepv1.SessionOpened
 //lockstep:copy toCancelled(*engine.Cancelled) *lockstepv1.Cancelled Grant=-
 //lockstep:copy toLeased(*engine.Leased) *lockstepv1.Leased Grant=-
-//lockstep:copy toRefusal(*engine.Refused) *lockstepv1.Refusal Addresses=- Federated=-
+//lockstep:copy toRefusal(*engine.Refused) *lockstepv1.Refusal Addresses=- Federated=- Permission=-
 
 func finishToCancelled(m *lockstepv1.Cancelled, r *engine.Cancelled) {
 	if r.Outcome == engine.WasGranted {
@@ -38,6 +38,7 @@ func finishToLeased(m *lockstepv1.Leased, r *engine.Leased) {
 }
 
 func finishToRefusal(m *lockstepv1.Refusal, r *engine.Refused) {
+	m.Permission = r.Permission.String()
 	if len(r.Links) > 0 {
 		m.Detail += ": " + circle(r.Links)
 	}

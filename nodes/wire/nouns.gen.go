@@ -77,6 +77,11 @@ func toRefusal(in *engine.Refused) (out *lockstepv1.Refusal) {
 	out.RetryAfterNs = int64(in.RetryAfter)
 	out.Position = Position(in.Position)
 	out.Age = in.Age
+	out.Quota = in.Quota
+	out.Path = in.Path
+	out.EndReason = lockstepv1.EndReason(in.EndReason)
+	out.Cluster = in.Cluster
+	out.Unconfirmed = in.Unconfirmed
 	finishToRefusal(out, in)
 	return out
 }
@@ -97,6 +102,8 @@ func fromOpenSession(in *lockstepv1.OpenSession) (out *engine.OpenSession) {
 	out.TTL = time.Duration(in.GetTtlNs())
 	out.Grace = time.Duration(in.GetGraceNs())
 	out.Label = in.GetLabel()
+	out.Host = in.GetHost()
+	out.ClientKind = in.GetClientKind()
 	if list := in.GetOuters(); len(list) > 0 {
 		out.Outers = make([]engine.Outer, len(list))
 		for i := range list {
@@ -122,6 +129,8 @@ func fromAcquireLease(in *lockstepv1.AcquireLease) (out *engine.AcquireLease) {
 	}
 	out = new(engine.AcquireLease)
 	out.Label = in.GetLabel()
+	out.Host = in.GetHost()
+	out.ClientKind = in.GetClientKind()
 	out.Path = in.GetPath()
 	out.Mode = fromMode(in.GetMode())
 	out.Permits = in.GetPermits()
@@ -214,6 +223,7 @@ func fromChangeKeys(in *lockstepv1.ChangeKeys) (out *engine.ChangeKeys) {
 	}
 	out = new(engine.ChangeKeys)
 	out.Label = in.GetLabel()
+	out.Host = in.GetHost()
 	if list := in.GetKeys(); len(list) > 0 {
 		out.Keys = make([]engine.KeyChange, len(list))
 		for i := range list {
@@ -581,6 +591,8 @@ func Session(in *engine.SessionInfo) (out *lockstepv1.SessionInfo) {
 	out.Ended = in.Ended
 	out.OpenedNs = uint64(in.OpenedTime)
 	out.Lease = in.Lease
+	out.Host = in.Host
+	out.ClientKind = in.ClientKind
 	return out
 }
 

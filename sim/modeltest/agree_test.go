@@ -119,9 +119,6 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 			want := neutral.To[history.Result](r)
 			want.Detail = "" // the model has no error texts
 			want.Links, results[i].Links = history.VictimOf(want.Links), history.VictimOf(results[i].Links)
-			if want.Reason == history.ReasonLockout || want.Reason == history.ReasonRoutes {
-				want.Limit = "" // a sentence for the operator
-			}
 			if want != results[i] {
 				require.Equal(t, want, results[i], where("answer", i))
 			}
@@ -129,7 +126,10 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 			if results[i].Reason != 0 {
 				happened[n.Commands[i].Kind.String()+" "+want.Reason.String()]++
 				happened[results[i].Reason.String()]++
-				happened["limit "+results[i].Limit]++
+				happened["limit "+want.Limit]++
+				happened[fmt.Sprintf("quota %d %s", want.Quota, want.Limit)]++
+				happened["permission "+want.Permission+" at "+want.Path]++
+				happened["lease ended for "+want.EndReason.String()]++
 			}
 			if results[i].Cancel != 0 {
 				happened[results[i].Cancel.String()]++

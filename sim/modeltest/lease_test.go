@@ -112,10 +112,11 @@ func TestProp_ModelKnowsTheSameLeases(t *testing.T) {
 			"leased", "held", "invalid", "cancelled", "timed-out", "lease-ended", "secret-reused", "version", "revoked", "died", "permits",
 			"forbidden", "quota", "resource-exhausted",
 		},
-		"extend-lease ":  {"leased", "invalid", "lease-unknown", "lease-ended", "not-holder", "revoked", "forbidden"},
-		"release-lease ": {"done", "invalid", "lease-unknown", "lease-ended", "not-holder", "forbidden", "resource-exhausted"},
-		"limit ":         {"released", "hold ended", "abandoned", "broken", "wounded", "forbidden", "waiting leases of one principal"},
-		"":               {"wait-ended for abandoned", "grant-ended for abandoned", "epoch"},
+		"extend-lease ":    {"leased", "invalid", "lease-unknown", "lease-ended", "not-holder", "revoked", "forbidden"},
+		"release-lease ":   {"done", "invalid", "lease-unknown", "lease-ended", "not-holder", "forbidden", "resource-exhausted"},
+		"lease ended for ": {"released", "hold-ended", "abandoned", "broken", "wounded", "forbidden"},
+		"limit ":           {"waiting leases of one principal"},
+		"":                 {"wait-ended for abandoned", "grant-ended for abandoned", "epoch"},
 	} {
 		for _, what := range all {
 			require.Positive(t, happened[prefix+what], "never happened: %s%s", prefix, what)

@@ -143,15 +143,14 @@ func TestProp_ModelKnowsTheSameRights(t *testing.T) {
 	}
 	require.Positive(t, happened[history.ChangeACLSet.String()])
 	require.Positive(t, happened["wait-ended for forbidden"], "no wait ended because a right was taken away")
-	for _, limit := range []string{
-		"acquire at /a", "value at /a", "force at /a", "admin at /", "1 sessions of this principal",
-		"2 locks held or waited for by this principal", "1 waiting requests of this principal", "2 locks in use in /a",
-		"to a priority of 1 or more", "to a priority of 3 or more",
-		"sessions of one principal, which must leave room for others,", "locks of one principal, which must leave room for others,",
+	for _, cause := range []string{
+		"permission acquire at /a", "permission value at /a", "permission force at /a", "permission admin at /",
+		"quota 1 sessions of this principal", "quota 2 locks held or waited for by this principal",
+		"quota 1 waiting requests of this principal", "quota 2 locks in use in /a", "quota 1 priority", "quota 3 priority",
 	} {
-		require.Positive(t, happened["limit "+limit], "nothing was refused for %q", limit)
+		require.Positive(t, happened[cause], "nothing was refused for %q", cause)
 	}
-	for _, limit := range []string{"memory for locks and waiting requests", "bytes of values"} {
+	for _, limit := range []string{"sessions", "locks", "memory for locks and waiting requests", "bytes of values"} {
 		limit += " of one principal, which must leave room for others,"
 		require.Positive(t, happened["limit "+limit], "nothing was refused for %q", limit)
 	}

@@ -36,6 +36,8 @@ func assign(to, from reflect.Value) {
 		to.SetString(hex.EncodeToString(hash[:]))
 	case from.CanUint() && to.CanUint():
 		to.SetUint(from.Uint())
+	case from.CanUint() && to.Kind() == reflect.String: // a permission
+		to.SetString(from.Interface().(fmt.Stringer).String())
 	case from.CanUint():
 		to.SetInt(int64(from.Uint()))
 	case from.CanInt():

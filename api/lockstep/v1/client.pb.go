@@ -2705,7 +2705,12 @@ type OpenSession struct {
 	Label string `protobuf:"bytes,4,opt,name=label,proto3" json:"label,omitempty"`
 	// The owners in which the session is nested. They release nothing before its requests
 	// are served. The search for deadlocks uses those of the same principal.
-	Outers        []*OpenSession_Outer `protobuf:"bytes,5,rep,name=outers,proto3" json:"outers,omitempty"`
+	Outers []*OpenSession_Outer `protobuf:"bytes,5,rep,name=outers,proto3" json:"outers,omitempty"`
+	// The name or address of the client's machine, for searches and the audit log. At most 64 bytes.
+	Host string `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
+	// A tag by which cooperating clients recognize each other in listings. At most 32 bytes. Lockstep
+	// itself uses "terraform" and "lock-latest". Like the label and the host, it is not authenticated.
+	ClientKind    string `protobuf:"bytes,7,opt,name=client_kind,json=clientKind,proto3" json:"client_kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2773,6 +2778,20 @@ func (x *OpenSession) GetOuters() []*OpenSession_Outer {
 		return x.Outers
 	}
 	return nil
+}
+
+func (x *OpenSession) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *OpenSession) GetClientKind() string {
+	if x != nil {
+		return x.ClientKind
+	}
+	return ""
 }
 
 type SessionOpened struct {
@@ -3652,7 +3671,10 @@ type AcquireLease struct {
 	// Acquire only if the value of the lock at path has this version. With 0, only if the lock has no value.
 	IfVersion *uint64 `protobuf:"varint,13,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"`
 	// As in Acquire.
-	Link          string `protobuf:"bytes,14,opt,name=link,proto3" json:"link,omitempty"`
+	Link string `protobuf:"bytes,14,opt,name=link,proto3" json:"link,omitempty"`
+	// As in OpenSession. A retry does not change them.
+	Host          string `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`
+	ClientKind    string `protobuf:"bytes,16,opt,name=client_kind,json=clientKind,proto3" json:"client_kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3781,6 +3803,20 @@ func (x *AcquireLease) GetIfVersion() uint64 {
 func (x *AcquireLease) GetLink() string {
 	if x != nil {
 		return x.Link
+	}
+	return ""
+}
+
+func (x *AcquireLease) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *AcquireLease) GetClientKind() string {
+	if x != nil {
+		return x.ClientKind
 	}
 	return ""
 }
@@ -3987,7 +4023,9 @@ type ChangeKeys struct {
 	// The request was sent before, and its outcome is unknown. It then takes a log entry, after which no copy has an effect.
 	IsRetry bool `protobuf:"varint,4,opt,name=is_retry,json=isRetry,proto3" json:"is_retry,omitempty"`
 	// The caller polls for one free key. While that changes hands quickly, the leader may let the request wait for up to 50 ms.
-	Polls         bool `protobuf:"varint,5,opt,name=polls,proto3" json:"polls,omitempty"`
+	Polls bool `protobuf:"varint,5,opt,name=polls,proto3" json:"polls,omitempty"`
+	// As in OpenSession.
+	Host          string `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4055,6 +4093,13 @@ func (x *ChangeKeys) GetPolls() bool {
 		return x.Polls
 	}
 	return false
+}
+
+func (x *ChangeKeys) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
 }
 
 // KeyChange is the condition for one key, and its change.
@@ -6569,8 +6614,7 @@ type LockSearch struct {
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	// A part of the label or principal of a holder or waiter.
 	Client string `protobuf:"bytes,2,opt,name=client,proto3" json:"client,omitempty"`
-	// A part of the host name or address of a holder or waiter. The host name comes from the label. A label in another form than
-	// those of Lockstep's clients and gateways counts as a whole.
+	// A part of the host name or address of a holder or waiter.
 	Host string `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`
 	// If not 0: a session or lease that holds the lock or waits for it.
 	Session uint64           `protobuf:"varint,4,opt,name=session,proto3" json:"session,omitempty"`
@@ -9208,12 +9252,16 @@ type ChangeMember struct {
 	// The address at which the other nodes reach the node.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
 	// With CHANGE_REPLACE: the member whose place the node takes, or empty if the node itself returns
-	// with a new disk. With CHANGE_TRANSFER: the leader that is to hand over. Any other leader ignores the request.
+	// with a new disk.
 	Old string `protobuf:"bytes,90,opt,name=old,proto3" json:"old,omitempty"`
+	// With CHANGE_TRANSFER: the leader that is to hand over. Any other leader ignores the request.
+	FromLeader string `protobuf:"bytes,6,opt,name=from_leader,json=fromLeader,proto3" json:"from_leader,omitempty"`
 	// With CHANGE_SET_ADDRESS: make the change even if too few other voters answer at their addresses.
 	Force bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	// What the client says about itself, for the audit log. It is at most as long as the label of a session.
-	Client        string `protobuf:"bytes,5,opt,name=client,proto3" json:"client,omitempty"`
+	Client string `protobuf:"bytes,5,opt,name=client,proto3" json:"client,omitempty"`
+	// As in OpenSession.
+	Host          string `protobuf:"bytes,7,opt,name=host,proto3" json:"host,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9276,6 +9324,13 @@ func (x *ChangeMember) GetOld() string {
 	return ""
 }
 
+func (x *ChangeMember) GetFromLeader() string {
+	if x != nil {
+		return x.FromLeader
+	}
+	return ""
+}
+
 func (x *ChangeMember) GetForce() bool {
 	if x != nil {
 		return x.Force
@@ -9286,6 +9341,13 @@ func (x *ChangeMember) GetForce() bool {
 func (x *ChangeMember) GetClient() string {
 	if x != nil {
 		return x.Client
+	}
+	return ""
+}
+
+func (x *ChangeMember) GetHost() string {
+	if x != nil {
+		return x.Host
 	}
 	return ""
 }
@@ -14208,13 +14270,16 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x1a\n" +
 	"\bsequence\x18\x03 \x01(\x04R\bsequence\x121\n" +
 	"\x14acknowledged_through\x18\x04 \x01(\x04R\x13acknowledgedThrough\x128\n" +
-	"\fseen_through\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\vseenThrough\"\xde\x01\n" +
+	"\fseen_through\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\vseenThrough\"\x93\x02\n" +
 	"\vOpenSession\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x15\n" +
 	"\x06ttl_ns\x18\x02 \x01(\x03R\x05ttlNs\x12\x19\n" +
 	"\bgrace_ns\x18\x03 \x01(\x03R\agraceNs\x12\x14\n" +
 	"\x05label\x18\x04 \x01(\tR\x05label\x126\n" +
-	"\x06outers\x18\x05 \x03(\v2\x1e.lockstep.v1.OpenSession.OuterR\x06outers\x1a7\n" +
+	"\x06outers\x18\x05 \x03(\v2\x1e.lockstep.v1.OpenSession.OuterR\x06outers\x12\x12\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\x12\x1f\n" +
+	"\vclient_kind\x18\a \x01(\tR\n" +
+	"clientKind\x1a7\n" +
 	"\x05Outer\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\x04R\x05owner\"\x8e\x01\n" +
@@ -14281,7 +14346,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05owner\x18\x02 \x01(\x04R\x05owner\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x17\n" +
-	"\ahold_ns\x18\x05 \x01(\x03R\x06holdNs\"\x91\x03\n" +
+	"\ahold_ns\x18\x05 \x01(\x03R\x06holdNs\"\xc6\x03\n" +
 	"\fAcquireLease\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12\x12\n" +
@@ -14298,7 +14363,10 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04data\x18\f \x01(\fR\x04data\x12\"\n" +
 	"\n" +
 	"if_version\x18\r \x01(\x04H\x00R\tifVersion\x88\x01\x01\x12\x12\n" +
-	"\x04link\x18\x0e \x01(\tR\x04linkB\r\n" +
+	"\x04link\x18\x0e \x01(\tR\x04link\x12\x12\n" +
+	"\x04host\x18\x0f \x01(\tR\x04host\x12\x1f\n" +
+	"\vclient_kind\x18\x10 \x01(\tR\n" +
+	"clientKindB\r\n" +
 	"\v_if_version\"~\n" +
 	"\vExtendLease\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x12\n" +
@@ -14312,14 +14380,15 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\"$\n" +
 	"\n" +
 	"AwaitLease\x12\x16\n" +
-	"\x06secret\x18\x01 \x01(\fR\x06secret\"\x97\x01\n" +
+	"\x06secret\x18\x01 \x01(\fR\x06secret\"\xab\x01\n" +
 	"\n" +
 	"ChangeKeys\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12*\n" +
 	"\x04keys\x18\x03 \x03(\v2\x16.lockstep.v1.KeyChangeR\x04keys\x12\x19\n" +
 	"\bis_retry\x18\x04 \x01(\bR\aisRetry\x12\x14\n" +
-	"\x05polls\x18\x05 \x01(\bR\x05polls\"\xf9\x01\n" +
+	"\x05polls\x18\x05 \x01(\bR\x05polls\x12\x12\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\"\xf9\x01\n" +
 	"\tKeyChange\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x19\n" +
@@ -14760,14 +14829,17 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12#\n" +
 	"\rallow_lockout\x18\x04 \x01(\bR\fallowLockout\x121\n" +
 	"\bpassword\x18\x05 \x01(\v2\x15.lockstep.v1.PasswordR\bpassword\"\r\n" +
-	"\vListMembers\"\xfc\x02\n" +
+	"\vListMembers\"\xb1\x03\n" +
 	"\fChangeMember\x128\n" +
 	"\x06change\x18\x01 \x01(\x0e2 .lockstep.v1.ChangeMember.ChangeR\x06change\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x10\n" +
-	"\x03old\x18Z \x01(\tR\x03old\x12\x14\n" +
+	"\x03old\x18Z \x01(\tR\x03old\x12\x1f\n" +
+	"\vfrom_leader\x18\x06 \x01(\tR\n" +
+	"fromLeader\x12\x14\n" +
 	"\x05force\x18\x04 \x01(\bR\x05force\x12\x16\n" +
-	"\x06client\x18\x05 \x01(\tR\x06client\"\xc3\x01\n" +
+	"\x06client\x18\x05 \x01(\tR\x06client\x12\x12\n" +
+	"\x04host\x18\a \x01(\tR\x04host\"\xc3\x01\n" +
 	"\x06Change\x12\x16\n" +
 	"\x12CHANGE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +

@@ -55,7 +55,10 @@ type LeaseServiceAcquireRequest struct {
 	Label string `protobuf:"bytes,14,opt,name=label,proto3" json:"label,omitempty"`
 	// The address of the caller's job or trace, which listings show: an http or https URL without credentials, in at most 512 bytes
 	// of printable ASCII.
-	Link          string `protobuf:"bytes,15,opt,name=link,proto3" json:"link,omitempty"`
+	Link string `protobuf:"bytes,15,opt,name=link,proto3" json:"link,omitempty"`
+	// The name of the caller's machine, for searches and the audit log. At most 64 bytes. If label is
+	// also empty, the default is the caller's address.
+	Host          string `protobuf:"bytes,16,opt,name=host,proto3" json:"host,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -191,6 +194,13 @@ func (x *LeaseServiceAcquireRequest) GetLabel() string {
 func (x *LeaseServiceAcquireRequest) GetLink() string {
 	if x != nil {
 		return x.Link
+	}
+	return ""
+}
+
+func (x *LeaseServiceAcquireRequest) GetHost() string {
+	if x != nil {
+		return x.Host
 	}
 	return ""
 }
@@ -618,7 +628,7 @@ var File_lockstep_v1_lease_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_lease_proto_rawDesc = "" +
 	"\n" +
-	"\x17lockstep/v1/lease.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\"\xd6\x03\n" +
+	"\x17lockstep/v1/lease.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\"\xea\x03\n" +
 	"\x1aLeaseServiceAcquireRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1a\n" +
 	"\x06ttl_ms\x18\x02 \x01(\rH\x00R\x05ttlMs\x88\x01\x01\x12%\n" +
@@ -636,7 +646,8 @@ const file_lockstep_v1_lease_proto_rawDesc = "" +
 	"\bpriority\x18\f \x01(\rR\bpriority\x12\x19\n" +
 	"\bdelay_ms\x18\r \x01(\rR\adelayMs\x12\x14\n" +
 	"\x05label\x18\x0e \x01(\tR\x05label\x12\x12\n" +
-	"\x04link\x18\x0f \x01(\tR\x04linkB\t\n" +
+	"\x04link\x18\x0f \x01(\tR\x04link\x12\x12\n" +
+	"\x04host\x18\x10 \x01(\tR\x04hostB\t\n" +
 	"\a_ttl_msB\r\n" +
 	"\v_if_version\"\xad\x02\n" +
 	"\x1bLeaseServiceAcquireResponse\x12\x16\n" +

@@ -613,15 +613,15 @@ const (
 	Reason_REASON_QUOTA Reason = 32
 	// No lease has the secret, and none had it recently.
 	Reason_REASON_LEASE_UNKNOWN Reason = 33
-	// The lease has ended, or has lost one of its locks. limit says how.
+	// The lease has ended, or has lost one of its locks. Refusal.end_reason says how.
 	Reason_REASON_LEASE_ENDED Reason = 34
 	// The lease has waited as long as it asked for.
 	Reason_REASON_TIMED_OUT Reason = 35
 	// The secret was used for a different request.
 	Reason_REASON_SECRET_REUSED Reason = 36
-	// Another cluster of the federation owns the path. limit names it.
+	// Another cluster of the federation owns the path. Refusal.cluster names it.
 	Reason_REASON_MOVED Reason = 37
-	// The path is moving to another cluster, or limit is "unconfirmed". Retry later; a lease may keep its secret.
+	// The path is moving to another cluster, or this cluster is unconfirmed. Retry later; a lease may keep its secret.
 	Reason_REASON_MOVING Reason = 38
 	// The locks of the request belong to different clusters or slots.
 	Reason_REASON_APART Reason = 39
@@ -1748,7 +1748,10 @@ type SessionInfo struct {
 	RemainingNs int64 `protobuf:"varint,20,opt,name=remaining_ns,json=remainingNs,proto3" json:"remaining_ns,omitempty"`
 	// It is about to end: it has missed heartbeats, or it is a lease of which little remains: at most a quarter of
 	// its TTL, and at most a minute.
-	Ending        bool `protobuf:"varint,21,opt,name=ending,proto3" json:"ending,omitempty"`
+	Ending bool `protobuf:"varint,21,opt,name=ending,proto3" json:"ending,omitempty"`
+	// As in OpenSession.
+	Host          string `protobuf:"bytes,22,opt,name=host,proto3" json:"host,omitempty"`
+	ClientKind    string `protobuf:"bytes,23,opt,name=client_kind,json=clientKind,proto3" json:"client_kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1914,6 +1917,20 @@ func (x *SessionInfo) GetEnding() bool {
 		return x.Ending
 	}
 	return false
+}
+
+func (x *SessionInfo) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *SessionInfo) GetClientKind() string {
+	if x != nil {
+		return x.ClientKind
+	}
+	return ""
 }
 
 // WaitOutcome is the result of a wait.
@@ -2333,16 +2350,30 @@ type Refusal struct {
 	Detail string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
 	// With REASON_HELD: one of the holders.
 	Holder *Grant `protobuf:"bytes,3,opt,name=holder,proto3" json:"holder,omitempty"`
-	// With REASON_RESOURCE_EXHAUSTED: the name of the limit.
+	// The name of the limit, with REASON_RESOURCE_EXHAUSTED and REASON_QUOTA. With REASON_FORBIDDEN,
+	// it is "priority" if the request exceeds Quota.priority_below.
 	Limit        string    `protobuf:"bytes,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	RetryAfterNs int64     `protobuf:"varint,5,opt,name=retry_after_ns,json=retryAfterNs,proto3" json:"retry_after_ns,omitempty"`
 	Position     *Position `protobuf:"bytes,6,opt,name=position,proto3" json:"position,omitempty"`
 	// The owner's age, with REASON_DEADLOCK and REASON_DIED. The owner keeps it until its next grant.
 	Age uint64 `protobuf:"varint,50,opt,name=age,proto3" json:"age,omitempty"`
-	// With REASON_MOVED: the nodes of the cluster that limit names.
+	// With REASON_MOVED: the nodes of the owning cluster.
 	Addresses []string `protobuf:"bytes,51,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	// The cluster belongs to a federation. A lease that it does not know may be in another cluster.
-	Federated     bool `protobuf:"varint,52,opt,name=federated,proto3" json:"federated,omitempty"`
+	Federated bool `protobuf:"varint,52,opt,name=federated,proto3" json:"federated,omitempty"`
+	// The configured value of the limit, if it is a quota.
+	Quota uint32 `protobuf:"varint,7,opt,name=quota,proto3" json:"quota,omitempty"`
+	// With REASON_FORBIDDEN: the missing permission, such as "acquire". Empty if no single permission
+	// is the cause, for example if the principal has none at all.
+	Permission string `protobuf:"bytes,8,opt,name=permission,proto3" json:"permission,omitempty"`
+	// The path on which the permission is missing. Empty if the request named a lease by its secret.
+	Path string `protobuf:"bytes,9,opt,name=path,proto3" json:"path,omitempty"`
+	// With REASON_LEASE_ENDED: why the lease ended.
+	EndReason EndReason `protobuf:"varint,10,opt,name=end_reason,json=endReason,proto3,enum=lockstep.v1.EndReason" json:"end_reason,omitempty"`
+	// With REASON_MOVED: the cluster that owns the path.
+	Cluster string `protobuf:"bytes,11,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	// With REASON_MOVING: this cluster serves no path until an operator confirms its routes.
+	Unconfirmed   bool `protobuf:"varint,12,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2436,6 +2467,48 @@ func (x *Refusal) GetAddresses() []string {
 func (x *Refusal) GetFederated() bool {
 	if x != nil {
 		return x.Federated
+	}
+	return false
+}
+
+func (x *Refusal) GetQuota() uint32 {
+	if x != nil {
+		return x.Quota
+	}
+	return 0
+}
+
+func (x *Refusal) GetPermission() string {
+	if x != nil {
+		return x.Permission
+	}
+	return ""
+}
+
+func (x *Refusal) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Refusal) GetEndReason() EndReason {
+	if x != nil {
+		return x.EndReason
+	}
+	return EndReason_END_REASON_UNSPECIFIED
+}
+
+func (x *Refusal) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *Refusal) GetUnconfirmed() bool {
+	if x != nil {
+		return x.Unconfirmed
 	}
 	return false
 }
@@ -3264,7 +3337,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x05Value\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x14\n" +
-	"\x05grant\x18\x03 \x01(\x04R\x05grant\"\xeb\x04\n" +
+	"\x05grant\x18\x03 \x01(\x04R\x05grant\"\xa0\x05\n" +
 	"\vSessionInfo\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x123\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x1d.lockstep.v1.SessionStateKindR\x05state\x12\x1c\n" +
@@ -3286,7 +3359,10 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\aaddress\x18\x12 \x01(\tR\aaddress\x12\x14\n" +
 	"\x05lease\x18\x13 \x01(\bR\x05lease\x12!\n" +
 	"\fremaining_ns\x18\x14 \x01(\x03R\vremainingNs\x12\x16\n" +
-	"\x06ending\x18\x15 \x01(\bR\x06ending\"\xcc\x01\n" +
+	"\x06ending\x18\x15 \x01(\bR\x06ending\x12\x12\n" +
+	"\x04host\x18\x16 \x01(\tR\x04host\x12\x1f\n" +
+	"\vclient_kind\x18\x17 \x01(\tR\n" +
+	"clientKind\"\xcc\x01\n" +
 	"\vWaitOutcome\x12\x16\n" +
 	"\x06waiter\x18\x01 \x01(\x04R\x06waiter\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x14\n" +
@@ -3327,7 +3403,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\aRevoker\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xb7\x02\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xf4\x03\n" +
 	"\aRefusal\x12+\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x13.lockstep.v1.ReasonR\x06reason\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12*\n" +
@@ -3337,7 +3413,17 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\bposition\x18\x06 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x10\n" +
 	"\x03age\x182 \x01(\x04R\x03age\x12\x1c\n" +
 	"\taddresses\x183 \x03(\tR\taddresses\x12\x1c\n" +
-	"\tfederated\x184 \x01(\bR\tfederated\"\xce\x01\n" +
+	"\tfederated\x184 \x01(\bR\tfederated\x12\x14\n" +
+	"\x05quota\x18\a \x01(\rR\x05quota\x12\x1e\n" +
+	"\n" +
+	"permission\x18\b \x01(\tR\n" +
+	"permission\x12\x12\n" +
+	"\x04path\x18\t \x01(\tR\x04path\x125\n" +
+	"\n" +
+	"end_reason\x18\n" +
+	" \x01(\x0e2\x16.lockstep.v1.EndReasonR\tendReason\x12\x18\n" +
+	"\acluster\x18\v \x01(\tR\acluster\x12 \n" +
+	"\vunconfirmed\x18\f \x01(\bR\vunconfirmed\"\xce\x01\n" +
 	"\x05Rules\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1c\n" +
 	"\thierarchy\x18\x02 \x01(\bR\thierarchy\x12+\n" +
@@ -3610,21 +3696,22 @@ var file_lockstep_v1_lock_proto_depIdxs = []int32{
 	7,  // 23: lockstep.v1.Refusal.reason:type_name -> lockstep.v1.Reason
 	11, // 24: lockstep.v1.Refusal.holder:type_name -> lockstep.v1.Grant
 	10, // 25: lockstep.v1.Refusal.position:type_name -> lockstep.v1.Position
-	5,  // 26: lockstep.v1.Rules.policy:type_name -> lockstep.v1.Policy
-	6,  // 27: lockstep.v1.Rules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	10, // 28: lockstep.v1.Deadlock.position:type_name -> lockstep.v1.Position
-	32, // 29: lockstep.v1.Deadlock.links:type_name -> lockstep.v1.Deadlock.Link
-	9,  // 30: lockstep.v1.Problem.code:type_name -> lockstep.v1.Code
-	25, // 31: lockstep.v1.Problem.leader:type_name -> lockstep.v1.Member
-	27, // 32: lockstep.v1.Route.range:type_name -> lockstep.v1.Range
-	29, // 33: lockstep.v1.RouteTable.clusters:type_name -> lockstep.v1.FederatedCluster
-	28, // 34: lockstep.v1.RouteTable.routes:type_name -> lockstep.v1.Route
-	0,  // 35: lockstep.v1.Deadlock.Link.mode:type_name -> lockstep.v1.Mode
-	36, // [36:36] is the sub-list for method output_type
-	36, // [36:36] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	3,  // 26: lockstep.v1.Refusal.end_reason:type_name -> lockstep.v1.EndReason
+	5,  // 27: lockstep.v1.Rules.policy:type_name -> lockstep.v1.Policy
+	6,  // 28: lockstep.v1.Rules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	10, // 29: lockstep.v1.Deadlock.position:type_name -> lockstep.v1.Position
+	32, // 30: lockstep.v1.Deadlock.links:type_name -> lockstep.v1.Deadlock.Link
+	9,  // 31: lockstep.v1.Problem.code:type_name -> lockstep.v1.Code
+	25, // 32: lockstep.v1.Problem.leader:type_name -> lockstep.v1.Member
+	27, // 33: lockstep.v1.Route.range:type_name -> lockstep.v1.Range
+	29, // 34: lockstep.v1.RouteTable.clusters:type_name -> lockstep.v1.FederatedCluster
+	28, // 35: lockstep.v1.RouteTable.routes:type_name -> lockstep.v1.Route
+	0,  // 36: lockstep.v1.Deadlock.Link.mode:type_name -> lockstep.v1.Mode
+	37, // [37:37] is the sub-list for method output_type
+	37, // [37:37] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_lock_proto_init() }

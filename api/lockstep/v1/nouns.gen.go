@@ -492,6 +492,8 @@ func (x *AcquireLease) encode(e *encoder) {
 	e.data(98, x.Data)
 	e.gaveUp = e.gaveUp || x.IfVersion != nil
 	e.text(114, x.Link)
+	e.text(122, x.Host)
+	e.text(130, x.ClientKind)
 }
 
 func (x *AcquireLease) decode(d *decoder) {
@@ -521,6 +523,10 @@ func (x *AcquireLease) decode(d *decoder) {
 			x.Data = d.data()
 		case 114:
 			x.Link = d.text()
+		case 122:
+			x.Host = d.text()
+		case 130:
+			x.ClientKind = d.text()
 		default:
 			d.giveUp()
 		}
@@ -566,6 +572,7 @@ func (x *ChangeKeys) encode(e *encoder) {
 	}
 	e.number(32, protowire.EncodeBool(x.IsRetry))
 	e.number(40, protowire.EncodeBool(x.Polls))
+	e.text(50, x.Host)
 }
 
 func (x *ChangeKeys) decode(d *decoder) {
@@ -584,6 +591,8 @@ func (x *ChangeKeys) decode(d *decoder) {
 			x.IsRetry = d.number() != 0
 		case 40:
 			x.Polls = d.number() != 0
+		case 50:
+			x.Host = d.text()
 		default:
 			d.giveUp()
 		}

@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
+from . import _native
 from ._call import Call
 from ._claim import RELEASE_PATIENCE, Claim
 from ._clock import now
@@ -26,6 +27,7 @@ from ._session import Session
 from ._subscription import Topics
 from ._tls import Certificates
 
+_MAX_HOST_BYTES = 64
 _MAX_WAITING = 3500  # of the 4,096 that a session may have; the rest is for nested requests
 _IDLE_LASTS = 60.0
 _MAX_IDLE_SESSIONS = 2
@@ -50,6 +52,7 @@ class _Budget:
 class Core:
     def __init__(self, config: Config, label: str, ttl: float, timeout: float, *, circuit_breaker: bool) -> None:
         self.label, self.ttl, self.timeout = label, ttl, timeout
+        self.hostname = _native.sockets.gethostname().encode(errors="replace")[:_MAX_HOST_BYTES].decode(errors="ignore")
         self._circuit_breaker = circuit_breaker
         certificates = Certificates(config)
         self.loop = Loop()
@@ -103,7 +106,7 @@ class Core:
             if fits and not session.over and session.waiting < _MAX_WAITING and not self._is_stale(session):
                 return session
         self._end_idle_sessions()
-        self._sessions.append(Session(link, ttl, self.label))
+        self._sessions.append(Session(link, ttl, self.label, self.hostname))
         return self._sessions[-1]
 
     def _is_stale(self, session: Session) -> bool:

@@ -61,7 +61,8 @@ class LeaseRequest(Claim):
     async def obtain(self) -> None:
         terms, tries = self.terms, 0
         first, *others = self._locks
-        request = {**first, "and": others, "label": self.core.label, "link": terms.link, "ttlMs": round((terms.ttl or 0) * 1000)}
+        request = {**first, "and": others, "link": terms.link, "ttlMs": round((terms.ttl or 0) * 1000)}
+        request.update(label=self.core.label, host=self.core.hostname)
         while not self.given_up:
             left = min(self.began + terms.wait - now(), 2e6)
             wait_ms = -1 if terms.wait == math.inf else max(round(left * 1000), 1) if terms.wait else 0

@@ -43,7 +43,7 @@ def word(message: Json, field: str) -> str:
 class Session:
     """Other threads may read `validity`, `heard_at` and `answered_at`."""
 
-    def __init__(self, link: Link, ttl: float, label: str) -> None:
+    def __init__(self, link: Link, ttl: float, label: str, host: str) -> None:
         self.link, self.ttl = link, ttl
         self.validity = Span()
         self.heard_at = self.answered_at = -math.inf
@@ -62,7 +62,7 @@ class Session:
         self._turns = {urgent: Semaphore(CONNECTIONS) for urgent in (False, True)}
         self._asking: dict[int, Holding] = {}  # by sequence number
         self._grants: dict[int, Holding] = {}  # by token
-        link.loop.spawn(self._run(label))
+        link.loop.spawn(self._run(label, host))
 
     async def until_open(self, wanted: Callable[[], bool]) -> None:
         """Returns when the session is open or over. It raises Unavailable once that is no longer wanted."""
@@ -202,9 +202,10 @@ class Session:
     def _new_span(self) -> Span:
         return Span(self.ttl * (1 - _GRACE))
 
-    async def _run(self, label: str) -> None:
+    async def _run(self, label: str, host: str) -> None:
         secret, sent, ttl_ns = os.urandom(18), self._new_span(), round(self.ttl * 1e9)
-        request = {"secret": base64.b64encode(secret).decode(), "ttlNs": ttl_ns, "graceNs": round(ttl_ns * _GRACE), "label": label}
+        request = {"secret": base64.b64encode(secret).decode(), "ttlNs": ttl_ns, "graceNs": round(ttl_ns * _GRACE)}
+        request.update(label=label, host=host)
         try:
             opened = (await self.call("SessionService/OpenSession", request, lambda: True))["sessionOpened"]
         except Error as error:

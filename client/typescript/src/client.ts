@@ -15,6 +15,8 @@ import { traceAcquire } from "./trace.js";
 import type { ClientOptions, Config, Grant, Leader, Lease, LockEvent, LockOptions, LockState, Logger, Value, Work } from "./types.js";
 import type { OnceOptions, Rate, RateLimiter } from "./types.js";
 
+const MAX_HOST_BYTES = 64;
+
 type Paths = string | readonly string[];
 type TryOptions = Omit<LockOptions, "waitMs">;
 type ElectOptions = Pick<LockOptions, "ttlMs" | "marginMs" | "signal">;
@@ -285,7 +287,9 @@ export class Client implements AsyncDisposable {
     const { ttlMs = check.DEFAULT_TTL_MS, timeoutMs = 30_000, circuitBreaker = true, logger = DEFAULT_LOGGER } = this.#options;
     const label = this.#options.label || `node ${basename(process.argv[1] ?? "").slice(0, 32)}, pid ${process.pid} on ${hostname()}`;
     const { ca, cert, key, password } = this.config; // they may be hidden from a copy
-    this.#channel = new Channel({ config: { ...this.config, ca, cert, key, password }, label, ttlMs, timeoutMs, circuitBreaker }, logger);
+    const config = { ...this.config, ca, cert, key, password };
+    const host = hostname().replace(/[^ -~]/g, "?");
+    this.#channel = new Channel({ config, label, host: host.slice(0, MAX_HOST_BYTES), ttlMs, timeoutMs, circuitBreaker }, logger);
     abandoned.register(this, this.#channel);
     return this.#channel;
   }

@@ -10,6 +10,7 @@ export const isPEM = (value: string) => value.includes("-----BEGIN");
 export interface Settings {
   config: Config;
   label: string;
+  host: string;
   ttlMs: number;
   timeoutMs: number;
   circuitBreaker: boolean;

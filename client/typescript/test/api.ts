@@ -157,7 +157,7 @@ test("names the holder", async () => {
   const warnings: string[] = [];
   await using own = new Client({ label: "importer", logger: loggerOf(warnings) });
   await using grant = await own.lock("/node/named");
-  await assert.rejects(own.lock(`${grant.path}/below`, { waitMs: 11_000 }), /by importer/);
+  await assert.rejects(own.lock(`${grant.path}/below`, { waitMs: 11_000 }), /by importer, which is this process/);
   assert.match(warnings.join(), /still waiting .* held for .* by importer/);
 });
 

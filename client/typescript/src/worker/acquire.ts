@@ -1,6 +1,5 @@
 // Obtains locks in a session, and decides which requests share an owner there.
 
-import { hostname } from "node:os";
 import { HOLD_FACTOR, left, now, span } from "../clock.js";
 import { DeadlockError, type LockstepError, NotAcquiredError, RefusedError, UnavailableError } from "../errors.js";
 import type { Terms } from "../protocol.js";
@@ -333,9 +332,10 @@ export class SessionClaim extends Claim {
   /** Returns a clause that says who is in the way, or nothing if the service does not tell in time. */
   async #nameHolders(ms: number): Promise<string> {
     const end = now() + ms;
-    const asked = nameHolders(this.target.link, this.terms.paths, () => now() < end).catch(() => "");
-    const clause = await within(ms, asked, "");
-    return clause.endsWith(`pid ${process.pid} on ${hostname()}`) ? `${clause}, which is this process` : clause;
+    const { link } = this.target;
+    const isOwn = (session: string) => this.core.ownsSession(link, session);
+    const asked = nameHolders(link, this.terms.paths, isOwn, () => now() < end).catch(() => "");
+    return within(ms, asked, "");
   }
 
   /** Makes sure that the program can begin to work under the grants. */

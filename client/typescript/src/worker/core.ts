@@ -61,13 +61,17 @@ export class Core implements Handlers {
     throw new UnavailableError(`the service is down, and the circuit breaker is open: ${link.unavailable().message}`, "circuit_open");
   }
 
+  ownsSession(link: Link, id: string): boolean {
+    return this.#sessions.some((one) => one.link === link && one.id === id);
+  }
+
   /** Returns the session for a new owner. */
   session(link: Link, ttlMs = this.settings.ttlMs): Session {
     const fits = (one: Session) => one.link === link && one.ttlMs === ttlMs;
     const found = this.#sessions.find((one) => fits(one) && !one.over && one.waiting < MAX_WAITING && !isStale(one));
     if (found) return found;
     this.#endIdleSessions();
-    this.#sessions.push(new Session(link, ttlMs, this.settings.label, this.announce));
+    this.#sessions.push(new Session(link, ttlMs, this.settings, this.announce));
     return this.#sessions.at(-1)!;
   }
 

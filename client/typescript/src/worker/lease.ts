@@ -36,7 +36,8 @@ export class LeaseRequest extends Claim {
     const { terms, core } = this;
     const [first, ...and] = terms.locks ?? terms.paths.map((path) => ({ path }));
     const { link, traceparent } = terms;
-    const request = { ...first, and, label: core.settings.label, link, [TRACEPARENT]: traceparent, ttlMs: Math.round(terms.ttlMs!) };
+    const { label, host } = core.settings;
+    const request = { ...first, and, label, host, link, [TRACEPARENT]: traceparent, ttlMs: Math.round(terms.ttlMs!) };
     for (let tries = 0; this.wanted(); ) {
       const [cluster, sent] = [this.#chooseCluster(), now()];
       // A short wait must notice a silent cluster in time to ask the others for their routes.

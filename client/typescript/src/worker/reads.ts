@@ -29,13 +29,14 @@ export async function explain(link: Link, path: string, wanted: Wanted): Promise
 }
 
 /** Returns a clause about the first holder that is in the way, or nothing. */
-export async function nameHolders(link: Link, paths: string[], wanted: Wanted): Promise<string> {
+export async function nameHolders(link: Link, paths: string[], isOwn: (session: string) => boolean, wanted: Wanted): Promise<string> {
   for (const path of [...paths.slice(0, 4), paths[0]!.replace(/\/[^/]*$/, "")]) {
     const { lock, waiters, party } = await explanation(link, path, 1, wanted);
     const grant = lock.holders?.[0] ?? waiters[0]?.inTheWay?.find((one: Json) => one.holder)?.holder;
     if (!grant) continue;
     const { ms, label } = party(grant);
-    return `; ${grant.path ?? path} has been held for ${Math.round(ms / 1000)} s by ${label || "a process that has ended"}`;
+    const own = isOwn(grant.session) ? ", which is this process" : "";
+    return `; ${grant.path ?? path} has been held for ${Math.round(ms / 1000)} s by ${label || "a process that has ended"}${own}`;
   }
   return "";
 }

@@ -3,7 +3,7 @@
 import { randomBytes } from "node:crypto";
 import { HOLD_FACTOR, left, now, type Span, span } from "../clock.js";
 import { ConfigError, DeniedError, LockstepError, RefusedError, UnavailableError } from "../errors.js";
-import type { Message } from "../protocol.js";
+import type { Message, Settings } from "../protocol.js";
 import type { Holding } from "./holding.js";
 import { CONNECTIONS, errorFor, type Json } from "./http.js";
 import { type Link, reasonOf, RPC_TIMEOUT_MS, type Wanted } from "./link.js";
@@ -36,6 +36,8 @@ let sessions = 0;
 export class Session {
   readonly number = ++sessions;
   readonly holdings = new Set<Holding>();
+  /** The ID that the cluster assigned, or "" until the session is open. */
+  id = "";
   validity = span();
   heardAt = -Infinity;
   answeredAt = -Infinity;
@@ -62,10 +64,10 @@ export class Session {
   constructor(
     readonly link: Link,
     readonly ttlMs: number,
-    label: string,
+    settings: Settings,
     readonly announce: (message: Message) => void,
   ) {
-    void this.#run(label);
+    void this.#run(settings);
   }
 
   /** Returns when the session is open or over. It throws an UnavailableError once that is no longer wanted. */
@@ -212,11 +214,12 @@ export class Session {
     this.announce({ kind: "session", id: this.number, validity, suspect: left(validity) <= this.ttlMs / 2 });
   }
 
-  async #run(label: string): Promise<void> {
+  async #run({ label, host }: Settings): Promise<void> {
     const [secret, sent] = [randomBytes(18), span(this.ttlMs * (1 - GRACE))];
-    const body = { secret: secret.toString("base64"), ttlNs: nanoseconds(this.ttlMs), graceNs: nanoseconds(this.ttlMs * GRACE), label };
+    const body = { secret: secret.toString("base64"), ttlNs: nanoseconds(this.ttlMs), graceNs: nanoseconds(this.ttlMs * GRACE) };
     try {
-      const { session } = (await this.call("SessionService/OpenSession", body, always)).sessionOpened;
+      const { session } = (await this.call("SessionService/OpenSession", { ...body, label, host }, always)).sessionOpened;
+      this.id = session;
       this.link.log("debug", `opened session ${session} with a TTL of ${this.ttlMs} ms`);
       this.#header = `${session}.${secret.toString("hex")}`;
     } catch (error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -80,8 +81,8 @@ func (d *Demo) repeat(ctx context.Context, pause time.Duration, scene func(conte
 }
 
 // as runs a function in a new session.
-func (d *Demo) as(ctx context.Context, label string, run func(*client.Session) error, opts ...client.SessionOption) error {
-	s, err := d.cluster.NewSession(ctx, append(opts, client.WithLabel(label), client.WithTTL(ttl))...)
+func (d *Demo) as(ctx context.Context, who []client.SessionOption, run func(*client.Session) error, opts ...client.SessionOption) error {
+	s, err := d.cluster.NewSession(ctx, slices.Concat(who, opts)...)
 	if err != nil {
 		return err
 	}
@@ -110,9 +111,11 @@ func hold(ctx context.Context, l *client.Lock, about time.Duration) error {
 	})
 }
 
-// label returns a label like that of a new `lockstep lock`.
-func label(user, host string, number int, program string) string {
-	return fmt.Sprintf("%s@%s-%d[%d] %s", user, host, number, 1000+rand.N(9000), program)
+// persona returns the session options of an imaginary `lockstep lock` process.
+func persona(user, hostGroup string, number int, program string) []client.SessionOption {
+	host := fmt.Sprintf("%s-%d", hostGroup, number)
+	label := fmt.Sprintf("%s@%s[%d] %s", user, host, 1000+rand.N(9000), program)
+	return []client.SessionOption{client.WithLabel(label), client.WithHost(host), client.WithTTL(ttl)}
 }
 
 // jobLink links a grant to an imaginary job.

@@ -20,7 +20,7 @@ const (
 func (d *Demo) blockedDeployments(ctx context.Context) error {
 	var deployments sync.WaitGroup
 	defer deployments.Wait()
-	return d.as(ctx, label("dba", "db", 1, "migrate"), func(s *client.Session) error {
+	return d.as(ctx, persona("dba", "db", 1, "migrate"), func(s *client.Session) error {
 		return s.Lock(Schema, jobLink()).Do(ctx, func(held context.Context, g *client.Grant) error {
 			d.Notef("a migration hangs, and holds up the deployments")
 			for runner := 7; runner <= 10 && held.Err() == nil; runner++ {
@@ -39,9 +39,9 @@ func (d *Demo) blockedDeployments(ctx context.Context) error {
 // deployment checks the schema in a nested session, as a script does that runs one `lockstep lock` under another.
 func (d *Demo) deployment(ctx context.Context, runner int) error {
 	link := jobLink()
-	return d.as(ctx, label("ci", "runner", runner, "deploy"), func(s *client.Session) error {
+	return d.as(ctx, persona("ci", "runner", runner, "deploy"), func(s *client.Session) error {
 		return s.Lock(Deploy, link).Do(ctx, func(ctx context.Context, g *client.Grant) error {
-			return d.as(ctx, label("ci", "runner", runner, "check-schema"), func(nested *client.Session) error {
+			return d.as(ctx, persona("ci", "runner", runner, "check-schema"), func(nested *client.Session) error {
 				return hold(ctx, nested.Lock(Schema, client.WithMode(client.ModeShared), link), 3*time.Second)
 			}, client.WithOuters(client.Outer{Session: s.ID(), Owner: g.Owner()}))
 		})
@@ -58,7 +58,7 @@ func (d *Demo) deadlock(ctx context.Context) error {
 		transfers.Go(func() {
 			arrive := sync.OnceFunc(first.Done)
 			defer arrive()
-			errs[i] = d.as(ctx, label("billing", "pay", i+1, "transfer"), func(s *client.Session) error {
+			errs[i] = d.as(ctx, persona("billing", "pay", i+1, "transfer"), func(s *client.Session) error {
 				owner := client.WithOwner(d.Client.NewOwner())
 				if _, err := s.Lock(accounts[i], owner).Acquire(ctx); err != nil {
 					return err
@@ -86,7 +86,7 @@ func (d *Demo) crash(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s, err := owner.NewSession(ctx, client.WithLabel(label("cron", "batch", 2, "sales-report")), client.WithTTL(ttl))
+	s, err := owner.NewSession(ctx, persona("cron", "batch", 2, "sales-report")...)
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (d *Demo) crash(ctx context.Context) error {
 	}
 	token := g.Token()
 	c.Close()
-	err = d.as(ctx, label("cron", "batch", 3, "sales-report"), func(next *client.Session) error {
+	err = d.as(ctx, persona("cron", "batch", 3, "sales-report"), func(next *client.Session) error {
 		return hold(ctx, next.Lock(path, jobLink()), 5*time.Second)
 	})
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
 	"lockstep/client/inspect"
 	"lockstep/cmd/lockstep/internal/cli"
@@ -15,6 +16,14 @@ import (
 
 // latestPollInterval is how often a request with --latest looks for a newer one.
 const latestPollInterval = 2 * time.Second
+
+// clientKind returns the tag by which requests with --latest recognize each other.
+func (f lockFlags) clientKind() string {
+	if f.latest {
+		return lockstepv1.ClientKindLockLatest
+	}
+	return ""
+}
 
 // cancelIfSuperseded cancels the wait when a newer request appears.
 func (w *waitMonitor) cancelIfSuperseded(ctx context.Context) {
@@ -77,7 +86,7 @@ func (w *waitMonitor) checkCompetitors(ctx context.Context) (older bool, err err
 	for _, id := range slices.Sorted(maps.Keys(sessions)) {
 		s := sessions[id]
 		switch {
-		case !known || s.Principal != own.Principal || !isLatest(s.Label):
+		case !known || s.Principal != own.Principal || s.ClientKind != lockstepv1.ClientKindLockLatest:
 		case id > own.Session && max(waits[id], holds[id]) == len(w.paths):
 			return false, conflict{fmt.Errorf("%w: %s", errReplaced, s.Label)}
 		case id < own.Session && waits[id] == len(w.paths):

@@ -295,7 +295,7 @@ func runLocked(
 	}
 	var j *job
 	err = f.atOwner(connecting, c, locks[0].Path, func(owner *client.Cluster, f lockFlags) error {
-		session, err := owner.NewSession(connecting, client.WithTTL(f.ttl),
+		session, err := owner.NewSession(connecting, client.WithTTL(f.ttl), client.WithClientKind(f.clientKind()),
 			client.WithGrace(f.ttl/graceDivisor), client.WithLabel(f.label(command[0])), withOuterSessions(owner))
 		if err != nil {
 			return err

@@ -10,9 +10,6 @@ import (
 	"lockstep/engine"
 )
 
-// latestMark follows the program's name in the label of a request with --latest.
-const latestMark = " --latest"
-
 // linkVariable has the default of --link.
 const linkVariable = "LOCKSTEP_LINK"
 
@@ -63,7 +60,7 @@ func (f lockFlags) jobLink(getenv func(string) string) string {
 func (f lockFlags) label(command string) string {
 	l := cli.Label(command)
 	if f.latest {
-		l += latestMark
+		l += " --latest"
 	}
 	note := strings.Join(strings.Fields(strings.ToValidUTF8(cmp.Or(f.note, ciJob(os.Getenv)), "?")), " ")
 	if note == "" {
@@ -73,10 +70,4 @@ func (f lockFlags) label(command string) string {
 		note = strings.ToValidUTF8(note[:limit-len("...")], "") + "..."
 	}
 	return l + " (" + note + ")"
-}
-
-// isLatest reports whether a label belongs to a request with --latest.
-func isLatest(label string) bool {
-	before, _, _ := strings.Cut(label, " (")
-	return strings.HasSuffix(before, latestMark)
 }

@@ -36,12 +36,9 @@ func TestPipelineOfACISystem(t *testing.T) {
 func TestLabelWithANote(t *testing.T) {
 	l := lockFlags{note: "release 4.2,\n ask in #ops"}.label("make")
 	assert.Regexp(t, `^\S+@\S+\[\d+\] make \(release 4\.2, ask in #ops\)$`, l)
-	assert.False(t, isLatest(l))
 	long := lockFlags{note: strings.Repeat("ü", engine.MaxLabelBytes), latest: true}.label(strings.Repeat("x", 200))
 	assert.LessOrEqual(t, len(long), engine.MaxLabelBytes)
 	assert.True(t, strings.HasSuffix(long, "ü...)"), long)
-	assert.True(t, isLatest(long))
-	assert.False(t, isLatest(lockFlags{note: "not --latest"}.label("make")))
 }
 
 func TestLinkOfAJob(t *testing.T) {
