@@ -3,19 +3,27 @@
 package client
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/pem"
+	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/user"
 	"path/filepath"
 	"strings"
 	"time"
 
+	"lockstep/internal/configfile"
 	"lockstep/internal/locate"
 	"lockstep/transport"
+	"lockstep/transport/certs"
 	"lockstep/transport/choice"
+	"lockstep/transport/clocks"
 	"lockstep/transport/clocks/system"
+	"lockstep/transport/renewal"
 	"lockstep/transport/secure"
 )
 
@@ -129,4 +137,187 @@ func self() string {
 func hostname() string {
 	name, _ := os.Hostname()
 	return strings.ToValidUTF8(name[:min(len(name), maxHost)], "")
+}
+
+// find returns endpoints and certificates from the options, the environment, the configuration files
+// or the data directory.
+func (o *openOptions) find() (*locate.Found, error) {
+	if o.pem != nil && (o.ca != "" || o.cert != "" || o.key != "") {
+		return nil, unusable(nil, "certificates are given as bytes and as files: leave out WithTLS or WithTLSFiles")
+	}
+	found, err := locate.Find(o.request())
+	if err != nil {
+		return nil, unusable(err, "")
+	}
+	return found, nil
+}
+
+func (o *openOptions) request() locate.Request {
+	return locate.Request{
+		Endpoints: o.endpoints, CA: o.ca, Cert: o.cert, Key: o.key, HasCertificates: o.pem != nil,
+		DataDir: o.dataDir, Cluster: o.cluster, ConfigFile: o.configFile, Transport: o.transport,
+		ServerName: o.serverName, OnlyEndpoints: o.onlyEndpoints,
+	}
+}
+
+// findAgain returns the endpoints of the same cluster as they are configured now, or nil.
+func (o *openOptions) findAgain(before *locate.Found) []string {
+	now, err := locate.Find(o.request())
+	if err != nil || now.Cluster.Value != before.Cluster.Value {
+		return nil
+	}
+	return now.Endpoints
+}
+
+// unusable returns the error for options, variables or files that Open cannot use.
+func unusable(cause error, format string, args ...any) error {
+	return &Error{Op: opOpen, Err: ErrInvalid, Detail: fmt.Sprintf(format, args...), Cause: cause}
+}
+
+// located adds the origin of the endpoints and certificates to a connection error, unless the
+// caller gave them.
+func located(err error, found *locate.Found) error {
+	var failed *Error
+	from := found.Origins()
+	if !errors.As(err, &failed) || from == "" || errors.Is(err, ErrInvalid) && failed.Reason == "" {
+		return err
+	}
+	more := *failed
+	switch {
+	case more.Detail == "" && more.Cause != nil:
+		more.Cause = fmt.Errorf("%w (%s)", more.Cause, from)
+	case more.Detail != "":
+		more.Detail += "; " + from
+	default:
+		more.Detail = from
+	}
+	return &more
+}
+
+// otherClusters returns the clusters of the configuration files that may belong to the same federation: those with the same authority.
+// The client does without them if it cannot read the files.
+func (o *openOptions) otherClusters(found *locate.Found) (others []ConfiguredCluster) {
+	all, err := locate.Clusters(o.request())
+	if err != nil {
+		return nil
+	}
+	own := o.pem
+	if own == nil {
+		read, _ := found.Read()
+		own = &read
+	}
+	for _, c := range all.All {
+		if authority, _ := configfile.Read(c.CA); !shareCertificate(own.CA, authority) {
+			continue
+		}
+		other := ConfiguredCluster{Name: c.Name, Endpoints: c.Endpoints, OnlyEndpoints: c.OnlyEndpoints == "true"}
+		settings := *found
+		settings.ServerName.Value = c.ServerName
+		settings.Transport.Value = cmp.Or(o.transport, c.Transport, found.Transport.Value)
+		if settings.ServerName != found.ServerName || settings.Transport != found.Transport {
+			other.network = func() (transport.Network, func(), error) { return o.openNetwork(&settings) }
+		}
+		others = append(others, other)
+	}
+	return others
+}
+
+// shareCertificate reports whether two PEM files have a block in common. While an authority is replaced, a file has two.
+func shareCertificate(a, b []byte) bool {
+	for x, restOfA := pem.Decode(a); x != nil; x, restOfA = pem.Decode(restOfA) {
+		for y, restOfB := pem.Decode(b); y != nil; y, restOfB = pem.Decode(restOfB) {
+			if bytes.Equal(x.Bytes, y.Bytes) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// certificateInterval is how often a client looks for changed certificate files while it is connected.
+const certificateInterval = time.Minute
+
+// credentials holds the certificates of a client. If they come from files, it reads the files again for each
+// new connection, so that a client can run for longer than its certificate is valid.
+type credentials struct {
+	keeper *renewal.Reloader
+	// fixed is set for given bytes, which never change.
+	fixed bool
+}
+
+// newCredentials returns the given certificates, or those in the files that were found. It returns ErrInvalid if they
+// cannot be used.
+func newCredentials(given *locate.PEM, found *locate.Found, clocks clocks.Clocks, logger *slog.Logger) (*credentials, error) {
+	if logger == nil {
+		logger = slog.New(slog.DiscardHandler)
+	}
+	names, from := certs.Pair{}, "the given bytes"
+	var files locate.Found
+	if given == nil {
+		files = *found
+		for _, name := range []*string{&files.CA.Value, &files.Cert.Value, &files.Key.Value} {
+			*name = absolute(*name)
+		}
+		names, from = certs.Pair{File: files.Cert.Value, KeyFile: files.Key.Value, CAFile: files.CA.Value}, files.Cert.Value
+	}
+	read := func() (renewal.Files, error) {
+		if given != nil {
+			return renewal.Files(*given), nil
+		}
+		p, err := files.Read()
+		return renewal.Files(p), err
+	}
+	first, err := read()
+	if err != nil {
+		return nil, unusable(err, "")
+	}
+	keeper, err := renewal.New(first, renewal.Deps{
+		Read: read,
+		Load: func(f renewal.Files) (*certs.Credentials, error) {
+			return load(f, names, found.ServerName.Value, clocks.Wall)
+		},
+		Clock:  clocks.Mono,
+		Logger: logger,
+	})
+	if err != nil {
+		return nil, unusable(err, "certificates from %s", from)
+	}
+	return &credentials{keeper: keeper, fixed: given != nil}, nil
+}
+
+// absolute makes a file's name independent of later changes of the working directory.
+func absolute(name string) string {
+	if full, err := filepath.Abs(name); err == nil && name != locate.AsText {
+		return full
+	}
+	return name
+}
+
+func load(f renewal.Files, names certs.Pair, serverName string, wall func() time.Time) (*certs.Credentials, error) {
+	names.Cert, names.Key = f.Cert, f.Key
+	own, err := certs.Load(f.CA, names, wall)
+	if err != nil {
+		return nil, err
+	}
+	if own.Node != "" {
+		return nil, fmt.Errorf("%w: it belongs to node %s; use a client certificate", certs.ErrKind, own.Node)
+	}
+	own.ServerName = serverName
+	return own, nil
+}
+
+// current returns the credentials for a new connection.
+func (c *credentials) current() *certs.Credentials {
+	if !c.fixed {
+		c.keeper.Refresh()
+	}
+	return c.keeper.Current()
+}
+
+// follow closes connections of the network to nodes that are no longer trusted, and logs when a certificate
+// expires soon, until the returned function is called.
+func (c *credentials) follow(network renewal.Connections) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	go c.keeper.Follow(ctx, certificateInterval, network)
+	return cancel
 }

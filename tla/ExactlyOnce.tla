@@ -18,7 +18,7 @@
 (* The detection of reused numbers.                                        *)
 (*                                                                         *)
 (* STANDS FOR.  engine: request.go, session.go, cancel.go; client:         *)
-(* window.go, request.go, link.go.                                         *)
+(* session_request.go, conn_link.go.                                       *)
 (***************************************************************************)
 EXTENDS Naturals, FiniteSets
 

@@ -22,8 +22,8 @@
 (* revokes, and its reasons.  The time that a client may take before it    *)
 (* ends the validity of its grant.                                         *)
 (*                                                                         *)
-(* STANDS FOR.  client: held.go, yield.go, state.go; engine: grant.go,     *)
-(* release.go; nodes/serve: push.go, reads.go.                             *)
+(* STANDS FOR.  client: lock_grant.go, lock_revoke.go, session_events.go;  *)
+(* engine: grant.go, release.go; nodes/serve: push.go, reads.go.           *)
 (***************************************************************************)
 EXTENDS Naturals, FiniteSets
 

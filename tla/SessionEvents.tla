@@ -17,7 +17,7 @@
 (* (ExactlyOnce).  Repeated requests have no effect, so they are no step.  *)
 (*                                                                         *)
 (* STANDS FOR.  nodes/serve: push.go, order.go, bind.go, reads.go; client: *)
-(* feed.go, state.go, cancel.go.                                           *)
+(* session_events.go, session_cancel.go.                                   *)
 (***************************************************************************)
 EXTENDS Naturals, Sequences
 

@@ -31,8 +31,8 @@ const Last = 6
 //   - package engine: the names in mode.go, and a ClusterVersion below which the engine refuses the mode.
 //     The record of a lock has a token for each mode, so snapshots need a new snapshotVersion.
 //   - the protocol: Mode in api/lockstep/v1/lock.proto, with the same number
-//   - the client: the constants, modeNames, rights, common and ParseMode in client/values.go, intent and excludes in
-//     client/nested.go, and the modes in the help and the errors of `lockstep lock` and `convert`
+//   - the client: the constants, modeNames, rights, common and ParseMode in client/types.go, intent and excludes in
+//     client/lock_do.go, and the modes in the help and the errors of `lockstep lock` and `convert`
 //   - the oracles: linearizability/history/mode.go, which must not import this package
 //   - the simulated workload: Mode in chaos/plan, with the same number, and the workload that it draws
 //   - the specification: Modes, With, Covered and Intent in tla/LockEngine.tla, and modes in

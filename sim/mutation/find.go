@@ -20,7 +20,7 @@ import (
 func Scope() []string {
 	return []string{
 		"nodes/group", "nodes/identity", "nodes/serve", "transport/tcp",
-		"client/validity", "client/lifetime.go", "client/held.go", "client/heartbeat.go", "client/feed.go",
+		"client/validity", "client/session_validity.go", "client/lock_grant.go", "client/session_heartbeat.go", "client/session_events.go",
 	}
 }
 

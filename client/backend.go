@@ -1,0 +1,377 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/internal/backend"
+	"lockstep/client/validity"
+	"lockstep/engine/routes"
+	"lockstep/transport"
+)
+
+// backendHandle is an alias so that embedding it adds no exported field.
+type backendHandle = backend.Handle[internalAPI]
+
+// internalAPI is what backend.Of returns to the packages below this one. In its methods, op and path
+// name the request in errors.
+type internalAPI struct {
+	target Target
+	// cluster is the target's home cluster.
+	cluster *Cluster
+	// session is the session for writes, or nil for the default session.
+	session *Session
+}
+
+// InSession returns a copy that writes in s.
+func (b internalAPI) InSession(s *Session) internalAPI {
+	b.session = s
+	return b
+}
+
+func (b internalAPI) Agent() string { return b.cluster.cfg.Agent }
+
+func (b internalAPI) Host() string { return b.cluster.cfg.Host }
+
+func (b internalAPI) Now() time.Time { return b.cluster.deps.Clocks.Wall() }
+
+func (b internalAPI) ReadInfo(m *lockstepv1.ReadInfo) ReadInfo { return b.cluster.origin().readInfo(m) }
+
+func (b internalAPI) LockInfo(m *lockstepv1.Lock) LockInfo { return b.cluster.origin().lockInfo(m) }
+
+func (b internalAPI) SessionInfo(m *lockstepv1.SessionInfo) SessionInfo {
+	return b.cluster.origin().sessionInfo(m)
+}
+
+// Origin returns the cluster's name, or "" without a federation.
+func (b internalAPI) Origin() string { return string(b.cluster.origin()) }
+
+func (b internalAPI) SetGrantOrigin(g *GrantInfo) { b.cluster.origin().grant(g) }
+
+func (b internalAPI) SetWaiterOrigin(w *WaiterInfo) { b.cluster.origin().waiter(w) }
+
+func (b internalAPI) Clock() clockwork.Clock { return b.cluster.mono() }
+
+// Dial connects to a cluster of the federation, independently of the client's routing. The caller
+// must call disconnect before it closes the client.
+func (b internalAPI) Dial(name string, addresses []string) (c *Cluster, disconnect func(), err error) {
+	c, err = b.cluster.dialCluster(name, addresses)
+	if err != nil {
+		return nil, nil, err
+	}
+	return c, c.close, nil
+}
+
+func (internalAPI) CheckString(op, name, s string) error {
+	if wrong := checkString(name, s); wrong != "" {
+		return invalid(op, "%s", wrong)
+	}
+	return nil
+}
+
+// Acquire acquires a lock in the default session.
+func (b internalAPI) Acquire(ctx context.Context, path string, opts ...LockOption) (*Grant, error) {
+	return acquireAtOwner(ctx, b.target, path, opts)
+}
+
+func (b internalAPI) ClearValue(ctx context.Context, path string) (err error) {
+	if b.session != nil {
+		_, err = b.session.SetValue(ctx, path, nil)
+	} else {
+		_, err = setValueAtOwner(ctx, b.target, path, nil /* data */, nil /* opts */)
+	}
+	return err
+}
+
+func (b internalAPI) Owner(ctx context.Context, prefix string) (*Cluster, error) {
+	c, is := b.target.(*Client)
+	if !is || len(prefix) <= len(routes.Root) || c.router.routes().IsSpread(prefix) {
+		return b.cluster, nil
+	}
+	return c.For(ctx, prefix)
+}
+
+func (o readOptions) params() backend.ReadParams {
+	return backend.ReadParams{Consistency: o.consistency(), PageSize: o.page, WithoutLeases: o.noLeases}
+}
+
+// Read sends a read to the home cluster.
+func (b internalAPI) Read(
+	ctx context.Context, op, path string, opts []ReadOption, build backend.BuildRead,
+) (*lockstepv1.NodeFrame, error) {
+	options := readOptionsOf(opts)
+	return read(ctx, b.cluster, op, path, options, build(options.params()), wholeFrame)
+}
+
+// ReadOnce is like Read, but leaves retries during a move to Gather.
+func (b internalAPI) ReadOnce(
+	ctx context.Context, op, path string, opts []ReadOption, build backend.BuildRead,
+) (*lockstepv1.NodeFrame, error) {
+	options := readOptionsOf(opts)
+	return readOwn(ctx, b.cluster, op, path, options, build(options.params()), wholeFrame)
+}
+
+// ReadAtOwner sends a read to the owner of its path, and also returns that cluster.
+func (b internalAPI) ReadAtOwner(
+	ctx context.Context, op, path string, opts []ReadOption, build backend.BuildRead,
+) (*lockstepv1.NodeFrame, *Cluster, error) {
+	options := readOptionsOf(opts)
+	return readAtOwner(ctx, b.target, op, path, options, build(options.params()), wholeFrame)
+}
+
+// Gather calls fetch concurrently for the owners of a prefix, and retries until their responses
+// cover each path exactly once. It then calls accept for each of those responses.
+func (b internalAPI) Gather(
+	ctx context.Context, op, prefix string, opts []ReadOption,
+	fetch func(ctx context.Context, c *Cluster, alone bool) (backend.Response, error), accept func(*Cluster, backend.Response),
+) (ReadInfo, error) {
+	g := gathering[backend.Response]{target: b.target, op: op, prefix: prefix, options: readOptionsOf(opts), fetch: fetch}
+	shares, err := g.gather(ctx)
+	if err != nil {
+		return ReadInfo{}, err
+	}
+	for _, s := range shares {
+		accept(s.from, s.answer)
+	}
+	return readOf(shares, 0), nil
+}
+
+func (b internalAPI) Send(ctx context.Context, op string, changes bool, frame *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
+	q := newQuery(op, "")
+	q.changes = changes
+	q.frame.Body = frame.GetBody()
+	return ask(ctx, b.cluster.links[0], q, wholeFrame)
+}
+
+func (b internalAPI) Write(
+	ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
+) (*lockstepv1.NodeFrame, error) {
+	b.target = b.cluster
+	return b.WriteAtOwner(ctx, op, path, withdraw, build)
+}
+
+func (b internalAPI) WriteAtOwner(
+	ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
+) (answer *lockstepv1.NodeFrame, err error) {
+	write := func(s *Session) (err error) {
+		r := s.newRequest(op, path, nil)
+		r.withdraws = withdraw
+		r.frame.Body = build(&r.header).GetBody()
+		answer, err = change(ctx, r, wholeFrame)
+		return err
+	}
+	if b.session != nil {
+		err = write(b.session)
+	} else {
+		err = writeAtOwner(ctx, b.target, op, path, write)
+	}
+	return answer, err
+}
+
+func wholeFrame(f *lockstepv1.NodeFrame) *lockstepv1.NodeFrame { return f }
+
+// Status implements admin.Client.Status.
+func (b internalAPI) Status(ctx context.Context, endpoint string) (*lockstepv1.Status, error) {
+	c := b.cluster
+	frame := &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}}
+	if endpoint == "" {
+		return read(ctx, c, "status", "", readOptions{}, frame, (*lockstepv1.NodeFrame).GetStatus)
+	}
+	n, err := c.links[0].openWithRetry(ctx, endpoint, false /* ignoreEpoch */)
+	if errors.Is(err, errIdleEpoch) || errors.Is(err, errEmptyNode) { // the status says what such a node waits for
+		n, err = c.links[0].openWithRetry(ctx, endpoint, true /* ignoreEpoch */)
+	}
+	if err != nil {
+		return nil, withOp("status", "", err)
+	}
+	defer n.close(errors.New("status request finished"))
+	ctx, cancel := c.withTimeout(ctx, statusTimeout)
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { n.close(context.Cause(ctx)) })
+	defer stop()
+	if err := n.ops.out.TryEnqueueMessage(frame); err != nil {
+		return nil, withOp("status", "", err)
+	}
+	f := new(lockstepv1.NodeFrame)
+	if err := transport.ReadMessage(n.ops.frames, f); err != nil { // no link reads this connection
+		return nil, withOp("status", "", err)
+	}
+	if f.GetStatus() == nil {
+		return nil, unexpected("status", "", f)
+	}
+	return f.GetStatus(), nil
+}
+
+// ReadClocks reads the clocks on which validity is measured.
+func (b internalAPI) ReadClocks() validity.Reading { return b.cluster.now() }
+
+func (b internalAPI) RequestTimeout() time.Duration { return b.cluster.cfg.RequestTimeout }
+
+// Refuse returns the error of the circuit breaker for a read with this context, or nil.
+func (b internalAPI) Refuse(ctx context.Context, op, path string) error {
+	cluster, err := b.target.owner(path)
+	if err != nil {
+		return withOp(op, path, err)
+	}
+	return cluster.blame(cluster.links[0].breaker.refuse(ctx, op, path, noLimit))
+}
+
+// ClusterOf returns the cluster of an acquired lease.
+func (internalAPI) ClusterOf(l *Lease) *Cluster { return l.cluster.Load() }
+
+// Watch starts a watch with proofs on c. The caller must stop it.
+func (internalAPI) Watch(c *Client, prefix string) cacheWatch {
+	return cacheWatch{c, prefix, c.startWatch(prefix, watchOptionsOf(prefix, nil), nil)}
+}
+
+type cacheWatch struct {
+	client *Client
+	prefix string
+	watch  watchSource
+}
+
+// Next returns the next item of the watch, or the cause of ctx. The proof comes with EventConfirmed. ReasonMoving ends the watch,
+// and means that a new one will follow the present routes.
+func (c cacheWatch) Next(ctx context.Context) (Event, *watchProof, error) {
+	item, ok := c.watch.next(ctx)
+	if !ok {
+		return Event{}, nil, context.Cause(ctx)
+	}
+	if errors.Is(item.err, ReasonMoved) {
+		c.client.home.pause(ctx, 0) // the node of the watch may be behind the leader for a while
+		if _, err := c.client.locate(ctx, c.prefix, readOptions{}); err != nil {
+			return Event{}, nil, err
+		}
+		return Event{}, nil, &Error{Op: "watch", Path: c.prefix, Err: ErrUnavailable, Reason: ReasonMoving}
+	}
+	return item.event, item.proof, item.err
+}
+
+// Confirm asks for a proof. One with at least the returned number was requested after this call began.
+func (c cacheWatch) Confirm() uint64 { return c.watch.confirm() }
+
+func (c cacheWatch) Stop() { c.watch.stop() }
+
+const (
+	// backupSilence is how long a node may send nothing during a backup.
+	backupSilence = 30 * time.Second
+	// backupPause is the pause between two rounds in which no node began a backup.
+	backupPause = 500 * time.Millisecond
+)
+
+// Backup implements admin.Client.Backup.
+func (b internalAPI) Backup(ctx context.Context, w io.Writer) error {
+	c := b.cluster
+	to := &countingWriter{to: w}
+	begin, cancel := c.withTimeout(ctx, c.cfg.RequestTimeout)
+	defer cancel()
+	for {
+		nodes := c.candidates("")
+		var errs []error
+		fatal := true
+		for i := range nodes { // the leader is the first candidate, and the last choice
+			err := c.backup(ctx, nodes[(i+1)%len(nodes)], new(lockstepv1.BackupRequest), to)
+			switch {
+			case err == nil:
+				return nil
+			case to.err != nil:
+				return to.err
+			case ctx.Err() != nil:
+				return &Error{Op: "backup", Err: ErrUnavailable, Detail: "it was interrupted", Cause: cause(ctx)}
+			case to.written > 0, errors.Is(err, ErrNotPermitted): // the others would refuse it, too, and record it again
+				return withOp("backup", "", err)
+			}
+			errs, fatal = append(errs, err), fatal && permanent(err)
+		}
+		if fatal {
+			return withOp("backup", "", joined(errs...))
+		}
+		select {
+		case <-c.mono().After(backupPause):
+		case <-begin.Done():
+			return withOp("backup", "", joined(errs...))
+		}
+	}
+}
+
+// Report implements admin.Client.Report.
+func (b internalAPI) Report(ctx context.Context, endpoint string, w io.Writer) error {
+	to := &countingWriter{to: w}
+	switch err := b.cluster.backup(ctx, endpoint, &lockstepv1.BackupRequest{Report: true}, to); {
+	case err == nil, to.err != nil:
+		return to.err
+	default:
+		return withOp("report", "", err)
+	}
+}
+
+// countingWriter counts what it passes on, and keeps the first error.
+type countingWriter struct {
+	to      io.Writer
+	written int64
+	err     error
+}
+
+func (w *countingWriter) Write(p []byte) (int, error) {
+	n, err := w.to.Write(p)
+	w.written += int64(n)
+	if err != nil && w.err == nil {
+		w.err = err
+	}
+	return n, err
+}
+
+// backup copies the backup or the bug report of one node to w.
+func (c *Cluster) backup(ctx context.Context, address string, request *lockstepv1.BackupRequest, w io.Writer) error {
+	n, err := c.links[0].openWithRetry(ctx, address, false /* ignoreEpoch */)
+	if err != nil {
+		return err
+	}
+	defer n.close(errors.New("the backup has ended"))
+	stop := context.AfterFunc(ctx, func() { n.close(context.Cause(ctx)) })
+	defer stop()
+	ch, err := n.open(transport.PurposeBulk)
+	if err != nil {
+		return err
+	}
+	if err := ch.out.TryEnqueueMessage(request); err != nil {
+		return err
+	}
+	welcome, err := ch.readWelcome()
+	if err == nil {
+		err = c.noteWelcome(welcome)
+	}
+	for err == nil {
+		err = ch.stream.SetReadDeadline(c.mono().Now().Add(backupSilence))
+		if err != nil {
+			break
+		}
+		f := new(lockstepv1.BackupFrame)
+		err = transport.ReadMessage(ch.frames, f)
+		if err != nil {
+			err = fmt.Errorf("%s stopped sending the file: %w", n.node(), err)
+			break
+		}
+		switch body := f.GetBody().(type) {
+		case *lockstepv1.BackupFrame_Data:
+			_, err = w.Write(body.Data)
+		case *lockstepv1.BackupFrame_Done:
+			return nil
+		case *lockstepv1.BackupFrame_Problem:
+			_, err = classify(body.Problem)
+			var refused *Error
+			if errors.As(err, &refused) && errors.Is(refused, ErrNotPermitted) {
+				refused.Reason = ReasonForbidden // a node refuses a backup for no other reason
+			}
+		default:
+			err = fmt.Errorf("%s sent an unknown frame", n.node())
+		}
+	}
+	return err
+}

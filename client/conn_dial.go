@@ -1,0 +1,350 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/probe"
+	"lockstep/transport"
+)
+
+const (
+	// minSeekBackoff and maxSeekBackoff bound the pauses between searches for a better connection while the
+	// current one still works.
+	minSeekBackoff = 250 * time.Millisecond
+	maxSeekBackoff = 10 * time.Second
+)
+
+// dialRound is a round of dialling in which no node accepted this client.
+type dialRound struct {
+	err error
+	// fatal is set if every node answered and refused for a permanent reason.
+	fatal bool
+}
+
+// roundError contains why no candidate accepted this client.
+type roundError struct{ errs []error }
+
+// Error lists the reasons in one line, and the silent nodes together.
+func (e *roundError) Error() string {
+	var silent, texts []string
+	for _, err := range e.errs {
+		if mute := new(silentError); errors.As(err, &mute) {
+			silent = append(silent, mute.address)
+		} else {
+			texts = append(texts, err.Error())
+		}
+	}
+	if len(silent) > 0 {
+		texts = append(texts, "no answer from "+strings.Join(silent, ", "))
+	}
+	return strings.Join(texts, "; ")
+}
+
+// silentError is returned if nobody has answered at an address.
+type silentError struct {
+	address string
+	cause   error
+}
+
+// Error implements error.
+func (e *silentError) Error() string { return "no answer from " + e.address }
+
+// Unwrap returns the error of the network.
+func (e *silentError) Unwrap() error { return e.cause }
+
+// Unwrap returns all of the reasons.
+func (e *roundError) Unwrap() []error { return e.errs }
+
+func (e *roundError) fatal() bool {
+	for _, err := range e.errs {
+		if !permanent(err) {
+			return false
+		}
+	}
+	return true
+}
+
+// unreachable records a failed round of dialling.
+func (l *link) unreachable(err error) {
+	if l.ctx.Err() != nil {
+		return
+	}
+	l.cluster.log.Warn("no node can be reached", "link", l.index, "why", err)
+	l.cluster.reloadEndpoints()
+	l.mu.Lock()
+	l.why = err
+	l.noteRoundLocked(err)
+	l.mu.Unlock()
+	round := dialRound{err: err}
+	var all *roundError
+	if errors.As(err, &all) && all.fatal() {
+		round.fatal = true
+	}
+	select {
+	case l.failures <- round:
+	default:
+	}
+}
+
+// searchGoal describes the better connection to look for.
+type searchGoal struct {
+	// leader is the leader's address, if a node has named it.
+	leader string
+	// nearer selects a node that is clearly nearer or less loaded.
+	nearer bool
+	// informed selects any node that knows a leader other than the current node.
+	informed bool
+	// silent selects any other node, unless the current one answers in the meantime. heard is when it last did. With pinged, the
+	// answer to a ping is enough.
+	silent, pinged bool
+	heard          time.Time
+	// why is logged for the operator. It may be nil. Without leader and informed, any other node
+	// will do.
+	why error
+}
+
+// answeredLocked reports whether the search is for a node in the place of a silent one that has answered since.
+func (g searchGoal) answeredLocked(n *conn) bool {
+	return g.silent && (n.heard.After(g.heard) || g.pinged && !n.detector.pinging())
+}
+
+// followLeader looks for a connection to the leader unless n already has one, or the client prefers its
+// endpoints or the nearest node.
+func (l *link) followLeader(n *conn, leader *lockstepv1.Member) {
+	if !l.cluster.mayDial(leader.GetAddress()) || leader.GetNode() == n.node() || l.cluster.cfg.PreferEndpoints || l.nearest {
+		return
+	}
+	l.seek(n, searchGoal{leader: leader.GetAddress()})
+}
+
+// handleProblem handles a problem that the node on n has reported.
+func (l *link) handleProblem(n *conn, p *lockstepv1.Problem) {
+	if leader := p.GetLeader(); l.cluster.mayDial(leader.GetAddress()) && leader.GetNode() != n.node() {
+		l.cluster.noteLeader(leader)
+		l.mu.Lock()
+		missed := l.missed
+		l.mu.Unlock()
+		if !missed && !l.nearest { // else another node may reach the leader, although this client and n do not
+			l.followLeader(n, leader)
+			return
+		}
+	}
+	code := p.GetCode()
+	if code == lockstepv1.Code_CODE_NO_LEADER || code == lockstepv1.Code_CODE_NO_QUORUM || code == lockstepv1.Code_CODE_STOPPING {
+		// Perhaps the cluster has a leader, and only this node is cut off from it.
+		l.seek(n, searchGoal{informed: true})
+	}
+}
+
+// seek looks for a better connection in the background while n remains in use.
+func (l *link) seek(n *conn, g searchGoal) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := l.cluster.mono().Now()
+	if l.closed || l.seeking || l.conn != n || now.Before(l.seekAfter) {
+		return
+	}
+	l.seeking, g.heard = true, n.heard
+	l.cluster.running.Go(func() {
+		if g.why != nil { // not under mu: the program's logger may block
+			l.cluster.log.Warn("looking for another node", "link", l.index, "why", g.why)
+		}
+		l.search(n, g)
+	})
+}
+
+// reach opens a connection that meets the goal, or returns nil.
+func (l *link) reach(n *conn, g searchGoal) *conn {
+	l.mu.Lock()
+	needless := l.conn != n || g.answeredLocked(n)
+	l.mu.Unlock()
+	if needless {
+		return nil
+	}
+	var better *conn
+	var err error
+	switch {
+	case g.leader != "":
+		better, err = l.openConn(l.ctx, g.leader)
+	case g.nearer:
+		better, err = l.connectNearest(l.ctx, "" /* avoid */, n.node())
+	default:
+		better, err = l.connect(l.ctx, n.address)
+	}
+	if err != nil {
+		return nil
+	}
+	leader := better.welcome.GetLeader().GetNode()
+	switch {
+	case better.node() == n.node(),
+		g.leader != "" && leader != better.node(),
+		g.informed && (leader == "" || leader == n.node()):
+		better.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
+		return nil
+	}
+	return better
+}
+
+// drain waits for the answers to the heartbeats that have been sent on n, which a move would lose. On a slow network, sessions
+// would then be in jeopardy although nothing has failed.
+func (l *link) drain(n *conn) {
+	const pollInterval, drainTimeout = 10 * time.Millisecond, time.Second
+	mono := l.cluster.mono()
+	for began := mono.Now(); mono.Since(began) < drainTimeout; {
+		l.mu.Lock()
+		sent, owed := n.beats.oldest()
+		owed = owed && !n.detector.dead()
+		l.mu.Unlock()
+		if !owed || sent.After(began) {
+			return
+		}
+		select {
+		case <-mono.After(pollInterval):
+		case <-n.ctx.Done():
+			return
+		}
+	}
+}
+
+func (l *link) search(n *conn, g searchGoal) {
+	better := l.reach(n, g)
+	if better != nil && g.leader != "" {
+		l.drain(n)
+	}
+	l.mu.Lock()
+	if better != nil && g.answeredLocked(n) {
+		probe.Reached(probe.ClientNodeWasOnlySlow)
+		n.detector.roundTrip = max(n.detector.roundTrip, pingTimeout)
+		defer better.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
+		better = nil
+	}
+	l.seeking, l.missed = false, better == nil && g.leader != "" && l.conn == n
+	if l.conn != n || g.nearer || g.answeredLocked(n) {
+		l.seekTries = 0 // false alarms must not delay the search after a true one
+	}
+	l.seekAfter = l.cluster.mono().Now().Add(minSeekBackoff/2 + pause(l.seekTries, minSeekBackoff, maxSeekBackoff, l.cluster.rng.draw))
+	l.seekTries++
+	if better != nil {
+		l.seekTries = 0
+	}
+	l.mu.Unlock()
+	if better == nil {
+		return
+	}
+	select {
+	case l.found <- better:
+	case <-n.ctx.Done():
+		// The connection to be replaced has failed, and the link dials again by itself.
+		better.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
+	}
+}
+
+// dialResult is the result of one dial of a round.
+type dialResult struct {
+	conn *conn
+	err  error
+}
+
+// connect dials the candidates one after the other: the next dial starts when one has failed, or after hedgeDelay. It
+// returns the first connection that receives a Welcome. If that names another node as the leader, the link moves there later.
+func (l *link) connect(ctx context.Context, avoid string) (*conn, error) {
+	if l.nearest {
+		return l.connectNearest(ctx, avoid, "" /* current */)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	addresses := l.cluster.candidates(avoid)
+	results := make(chan dialResult, len(addresses))
+	hedge := l.cluster.mono().NewTicker(hedgeDelay)
+	defer hedge.Stop()
+	var errs []error
+	for running := 0; len(addresses)+running > 0; {
+		if len(addresses) > 0 {
+			address := addresses[0]
+			addresses = addresses[1:]
+			running++
+			go func() {
+				c, err := l.openConn(ctx, address)
+				results <- dialResult{c, err}
+			}()
+		}
+		select {
+		case <-hedge.Chan():
+		case r := <-results:
+			running--
+			if r.err == nil {
+				go closeLate(results, running)
+				return r.conn, nil
+			}
+			errs = append(errs, r.err)
+		}
+	}
+	return nil, &roundError{errs: errs}
+}
+
+// closeLate closes the connections that lost the race.
+func closeLate(results <-chan dialResult, running int) {
+	for range running {
+		if late := <-results; late.conn != nil {
+			late.conn.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
+		}
+	}
+}
+
+// pause returns the n-th pause between attempts, from n = 0. It grows exponentially with full
+// jitter (Brooker, "Exponential Backoff and Jitter"), so that clients that failed together do not
+// retry together. draw returns a uniformly distributed number in [0, n).
+func pause(n int, lowest, highest time.Duration, draw func(n int64) int64) time.Duration {
+	ceiling := highest
+	if n < 62 && lowest <= highest>>n {
+		ceiling = lowest << n
+	}
+	return time.Duration(draw(int64(ceiling) + 1))
+}
+
+// rng is a random number generator that is safe for concurrent use.
+type rng struct {
+	mu  sync.Mutex
+	rng *rand.Rand
+}
+
+// Uint64 implements rand.Source.
+func (d *rng) Uint64() uint64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.rng.Uint64()
+}
+
+// draw returns a uniformly distributed number in [0, n).
+func (d *rng) draw(n int64) int64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.rng.Int64N(n)
+}
+
+// fill fills b with random bytes.
+func (d *rng) fill(b []byte) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i := 0; i < len(b); i += 8 {
+		word := d.rng.Uint64()
+		for j := i; j < min(i+8, len(b)); j++ {
+			b[j] = byte(word)
+			word >>= 8
+		}
+	}
+}
+
+// shuffle permutes n elements randomly.
+func (d *rng) shuffle(n int, swap func(i, j int)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.rng.Shuffle(n, swap)
+}

@@ -1,0 +1,77 @@
+package client_test
+
+import (
+	"context"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/nodes/nodestest"
+	"lockstep/transport"
+)
+
+// slowNode is a network on which a handshake with one node takes long.
+type slowNode struct {
+	transport.Network
+	node  string
+	delay time.Duration
+}
+
+func (n slowNode) Dial(ctx context.Context, address string) (transport.Conn, error) {
+	if strings.HasPrefix(address, n.node+":") {
+		select {
+		case <-mono.After(n.delay):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return n.Network.Dial(ctx, address)
+}
+
+func TestNewClientConnectsToAnyNodeAndMovesToTheLeader(t *testing.T) {
+	for name, delay := range map[string]time.Duration{"quick leader": 0, "busy leader": time.Second, "frozen leader": time.Hour} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := start(t, nodestest.Config{})
+				leader := c.Leader()
+				<-mono.After(time.Second)
+				for seed := range uint64(6) {
+					network, _ := c.Client("operator")
+					began := mono.Now()
+					cl, err := client.New(t.Context(), client.DefaultConfig(c.Addresses()...), client.Deps{
+						Network: slowNode{network, leader, delay}, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, seed)),
+					})
+					require.NoError(t, err)
+					assert.Less(t, mono.Since(began), min(delay, 300*time.Millisecond)+50*time.Millisecond)
+					<-mono.After(2 * time.Second)
+					status, err := admin.New(cl).Status(t.Context(), "")
+					require.NoError(t, err)
+					assert.Equal(t, delay < time.Hour, status.Node == leader)
+					cl.Close()
+				}
+			})
+		})
+	}
+}
+
+func TestOnlyClientsOfFollowersAskWhoLeads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, nodestest.Config{})
+		requests := func(node string) uint64 {
+			cl, _ := c.connect(t, func(cfg *client.Config) { cfg.Endpoints, cfg.PreferEndpoints = []string{c.Address(node)}, true })
+			session(t, cl)
+			before := c.Node(node).Stats().Requests
+			<-mono.After(25 * time.Second)
+			return c.Node(node).Stats().Requests - before
+		}
+		assert.Zero(t, requests(c.Leader()))
+		assert.EqualValues(t, 2, requests(c.Followers()[0]))
+	})
+}

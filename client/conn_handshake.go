@@ -1,0 +1,199 @@
+package client
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// hello returns the first message of every stream.
+func (c *Cluster) hello() *lockstepv1.Hello {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return &lockstepv1.Hello{
+		Kind: lockstepv1.Hello_KIND_CLIENT, Version: ProtocolVersion,
+		Cluster: c.name, ClusterId: c.clusterID, Epoch: c.epoch, Agent: c.cfg.Agent,
+	}
+}
+
+// errIdleEpoch is returned by noteWelcome for a node whose newer epoch has not been proven.
+var errIdleEpoch = errors.New("no cluster is serving in the node's epoch yet")
+
+// errEmptyNode is returned by noteWelcome for a node of no cluster, if the client has known one.
+var errEmptyNode = errors.New("has no data of the cluster, because its disk is new or wiped: see `lockstep status`")
+
+// noteWelcome stores what a node's Welcome says, or refuses the node. A newer epoch ends every
+// session of older epochs. A node with an older epoch has missed a restore and must not be used.
+//
+// Anybody can restore a backup on a node, and the node then claims a newer epoch. The client accepts it
+// only if the cluster serves in that epoch, for which a majority of its members is needed. The first epoch
+// that the client hears of is taken as it is, and gives way to one in which the cluster serves.
+func (c *Cluster) noteWelcome(w *lockstepv1.Welcome) error {
+	if p := w.GetProblem(); p != nil && p.GetCode() != lockstepv1.Code_CODE_WRONG_EPOCH {
+		_, err := classify(p)
+		return err
+	}
+	if c.federation != "" && w.GetProblem() == nil && w.GetFederation() != c.federation {
+		return fmt.Errorf("node %s does not belong to federation %s: check its option federation", w.GetNode(), c.federation)
+	}
+	c.mu.Lock()
+	if c.name != "" && w.GetCluster() != c.name {
+		defer c.mu.Unlock()
+		return &Error{
+			Err: ErrInvalid, Reason: ReasonWrongCluster,
+			Detail: fmt.Sprintf("node %s belongs to %q, not to %q", w.GetNode(), w.GetCluster(), c.name),
+		}
+	}
+	served := served(w)
+	restored := c.epoch != 0 && w.GetEpoch() != c.epoch
+	switch {
+	case !restored:
+	case w.GetEpoch() < c.epoch && c.serves:
+		defer c.mu.Unlock()
+		return fmt.Errorf("node %s is in epoch %d, but the cluster has moved to epoch %d", w.GetNode(), w.GetEpoch(), c.epoch)
+	case !served:
+		defer c.mu.Unlock()
+		if w.GetLeader() != nil {
+			c.leader = w.GetLeader() // it can say more
+		}
+		return fmt.Errorf("node %s is in epoch %d, but this client uses epoch %d: %w", w.GetNode(), w.GetEpoch(), c.epoch, errIdleEpoch)
+	}
+	if !restored && c.clusterID != "" && w.GetClusterId() == "" { // it may yet form another cluster, and the connection would lead there
+		defer c.mu.Unlock()
+		return fmt.Errorf("node %s %w", w.GetNode(), errEmptyNode)
+	}
+	if restored {
+		c.clusterID = "" // a restored cluster is formed again, with a new ID
+	}
+	if id := w.GetClusterId(); id != "" && c.clusterID != "" && id != c.clusterID {
+		defer c.mu.Unlock()
+		return &Error{Err: ErrInvalid, Reason: ReasonWrongCluster, Detail: fmt.Sprintf(
+			"node %s belongs to a different cluster that is also named %q: its ID is %s, but this client expects %s",
+			w.GetNode(), c.name, id, c.clusterID)}
+	}
+	c.epoch, c.serves = w.GetEpoch(), served || c.serves && !restored
+	c.name, c.clusterID = w.GetCluster(), cmp.Or(w.GetClusterId(), c.clusterID)
+	if w.GetFederation() != "" {
+		c.federated.Store(true)
+	}
+	if w.GetProblem() == nil {
+		if len(w.GetMembers()) > 0 || len(c.members) == 0 { // a node that has just started may know nobody
+			c.leader, c.members = w.GetLeader(), w.GetMembers()
+			c.prefetchLocked()
+		}
+		// A node that joins hears of the leader before it gets the list of members.
+		if slices.ContainsFunc(w.GetMembers(), func(m *lockstepv1.Member) bool { return m.GetNode() == w.GetLeader().GetNode() }) {
+			c.led = w.GetMembers()
+		}
+	}
+	c.mu.Unlock()
+	if restored {
+		c.newEpoch(w.GetEpoch())
+	}
+	if p := w.GetProblem(); p != nil {
+		return &problemError{code: p.GetCode(), detail: p.GetDetail()}
+	}
+	return nil
+}
+
+// served reports whether a node's Welcome shows that a cluster serves in the node's epoch: the node leads, or
+// it knows a leader and several voters. A node that copies the data of a restored one knows only one voter.
+func served(w *lockstepv1.Welcome) bool {
+	voters := 0
+	for _, m := range w.GetMembers() {
+		if m.GetVoter() {
+			voters++
+		}
+	}
+	leader := w.GetLeader().GetNode()
+	return leader != "" && (leader == w.GetNode() || voters > 1)
+}
+
+// servingEpoch returns the cluster's epoch after a leader has opened a session in it.
+func (c *Cluster) servingEpoch() uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.serves = true
+	return c.epoch
+}
+
+// newEpoch ends the sessions of earlier epochs: they expired with the restore.
+func (c *Cluster) newEpoch(epoch uint64) {
+	c.log.Warn("the cluster has begun a new epoch; all sessions are over", "epoch", epoch)
+	c.endEpochsBefore(epoch)
+}
+
+func (c *Cluster) endEpochsBefore(epoch uint64) {
+	for _, l := range c.links {
+		for _, s := range l.olderThan(epoch) {
+			s.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonNewEpoch})
+		}
+		l.watches.restored()
+	}
+}
+
+// rejectionTimeout is how long a majority of the nodes must reject this client before it fails its waiting calls and
+// watches. A node may learn late that a certificate is accepted again.
+const rejectionTimeout = 2 * time.Second
+
+// refusal returns the error with which a node rejected this client, or nil. majority reports whether most nodes did: a
+// single one may have a wrong clock.
+func (e *roundError) refusal() (majority bool, why error) {
+	refused := 0
+	for _, err := range e.errs {
+		if errors.Is(err, ErrNotPermitted) {
+			why = cmp.Or(why, err)
+			refused++
+		}
+	}
+	return 2*refused > len(e.errs), why
+}
+
+// noteRoundLocked records whether the nodes reject this client. why is the error of a round of dialling, or nil if it
+// succeeded.
+func (l *link) noteRoundLocked(why error) {
+	var all *roundError
+	l.rejected = nil
+	if errors.As(why, &all) {
+		if majority, refusal := all.refusal(); majority {
+			now := l.cluster.mono().Now()
+			if l.rejectedSince.IsZero() {
+				l.rejectedSince = now
+			}
+			if now.Sub(l.rejectedSince) >= rejectionTimeout {
+				l.rejected = refusal
+			}
+			return
+		}
+	}
+	l.rejectedSince = time.Time{}
+}
+
+// refusal returns the error with which a node rejected this client, or nil.
+func (l *link) refusal() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var all *roundError
+	if l.rejected != nil || l.conn != nil || !errors.As(l.why, &all) {
+		return l.rejected
+	}
+	_, why := all.refusal()
+	return why
+}
+
+// failAll ends all watches, because no node serves them any more.
+func (h *watchHub) failAll(why error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.failAllLocked(why)
+}
+
+func (h *watchHub) failAllLocked(why error) {
+	for w := range h.allLocked() {
+		w.failLocked(why)
+	}
+}

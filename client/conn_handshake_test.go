@@ -1,0 +1,127 @@
+package client
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/internal/backend"
+)
+
+// A second cluster with the same name must not be mistaken for the client's cluster.
+func TestAnotherClusterOfTheSameNameIsRefused(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1")
+		c := s.connect(t, "c") // the node has no cluster ID yet
+		s.with(func() { s.clusterID = "first" })
+		_, err := backend.Of(c).Status(t.Context(), "n1:1")
+		require.NoError(t, err)
+		s.with(func() { s.clusterID = "second" })
+		_, err = backend.Of(c).Status(t.Context(), "n1:1")
+		require.ErrorIs(t, err, ReasonWrongCluster)
+		assert.ErrorContains(t, err, "its ID is second, but this client expects first")
+		s.with(func() { assert.Equal(t, "first", s.hello.GetClusterId(), "nodes can refuse the client, too") })
+
+		s.net.CutConnections("c", "n1")
+		_, err = c.NewSession(t.Context())
+		require.ErrorIs(t, err, ReasonWrongCluster)
+		s.with(func() { s.clusterID = "first" })
+		c.session(t)
+	})
+}
+
+// A cluster that is restored from a backup is formed again, with a new cluster ID.
+func TestRestoredClusterMayHaveAnotherID(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1")
+		s.with(func() { s.clusterID = "first" })
+		c := s.connect(t, "c")
+		s.with(func() { s.epoch, s.clusterID = s.epoch+1, "second" })
+		s.net.CutConnections("c", "n1")
+		c.session(t)
+		_, err := backend.Of(c).Status(t.Context(), "n1:1")
+		require.NoError(t, err)
+		s.with(func() { assert.Equal(t, "second", s.hello.GetClusterId()) })
+	})
+}
+
+// An operator may restore a backup on a node by mistake while the cluster runs. The node claims a newer epoch, and
+// serves nobody.
+func TestEpochInWhichNobodyServesIsRefused(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1")
+		restored := func(epoch uint64, leader string) {
+			s.with(func() { s.epoch, s.leader = epoch, leader })
+			s.net.CutConnections("c", "n1")
+		}
+		c := s.connect(t, "c")
+		session := c.session(t)
+		restored(9, "")
+		status, err := backend.Of(c).Status(t.Context(), "n1:1")
+		require.NoError(t, err, "an operator may ask the restored node")
+		assert.EqualValues(t, 9, status.Epoch)
+		assert.EqualValues(t, 7, c.Home().Epoch())
+		restored(7, "n1")
+		acquired(t, session.Lock("/a"))
+
+		// A client that meets the restored node first goes over to the right cluster.
+		restored(9, "")
+		second := s.connect(t, "second")
+		assert.EqualValues(t, 9, second.Home().Epoch())
+		restored(7, "n1")
+		s.net.CutConnections("second", "n1")
+		acquired(t, second.session(t).Lock("/b"))
+		assert.EqualValues(t, 7, second.Home().Epoch())
+	})
+}
+
+// A node that waits to join the cluster has no list of members.
+func TestClientKeepsTheMembersThatItKnows(t *testing.T) {
+	run(t, func(t *testing.T) {
+		c := newService(t, "n1").connect(t, "c")
+		known := []*lockstepv1.Member{{Node: "n1", Address: "n1:1"}, {Node: "n2", Address: "n2:1"}}
+		require.NoError(t, c.home.noteWelcome(&lockstepv1.Welcome{Cluster: c.Home().Name(), Epoch: c.home.epoch, Members: known}))
+		require.NoError(t, c.home.noteWelcome(&lockstepv1.Welcome{Cluster: c.Home().Name(), Epoch: c.home.epoch}))
+		assert.Len(t, c.Home().Members(), 2)
+	})
+}
+
+// The node that refuses a client because of its old epoch is the first one from which the client learns the new
+// cluster's ID.
+func TestClientLearnsTheIDOfARestoredCluster(t *testing.T) {
+	run(t, func(t *testing.T) {
+		c := newService(t, "n1").connect(t, "c")
+		leader := &lockstepv1.Member{Node: "n1", Address: "n1:1"}
+		restored := &lockstepv1.Welcome{Cluster: c.Home().Name(), ClusterId: "new", Epoch: c.home.epoch + 1, Node: "n1", Leader: leader}
+		restored.Problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_WRONG_EPOCH}
+		require.Error(t, c.home.noteWelcome(restored))
+		restored.Problem = nil
+		old := &lockstepv1.Welcome{Cluster: c.Home().Name(), ClusterId: "old", Epoch: restored.Epoch, Node: "n2"}
+		require.ErrorIs(t, c.home.noteWelcome(old), ErrInvalid)
+		require.NoError(t, c.home.noteWelcome(restored))
+	})
+}
+
+// A node with a wrong clock considers every certificate expired.
+func TestASingleNodeBarsNobody(t *testing.T) {
+	refused, dead := &Error{Err: ErrNotPermitted, Detail: "expired"}, errors.New("no answer")
+	for _, c := range []struct {
+		name string
+		errs []error
+		most bool
+	}{
+		{"one of three, while the others are down", []error{dead, refused, dead}, false},
+		{"two of three", []error{dead, refused, refused}, true},
+		{"one of two", []error{refused, dead}, false},
+		{"the only one", []error{refused}, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			most, why := (&roundError{errs: c.errs}).refusal()
+			assert.Equal(t, c.most, most)
+			assert.Equal(t, refused, why)
+		})
+	}
+}

@@ -1,0 +1,305 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/trace"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/probe"
+	"lockstep/internal/tracecontext"
+)
+
+// acquire is one pending Acquire call, for one lock or several. The case of a single lock needs only one allocation.
+type acquire struct {
+	request
+	body lockstepv1.ClientFrame_Acquire
+	msg  lockstepv1.Acquire
+
+	// Guarded by Session.mu until run has returned nil.
+
+	// parts is ordered by path. The service grants all of them at once or none, with consecutive tokens.
+	parts []part
+	sole  [1]part
+	// refusals counts the refusals caused by grants that this process has given up.
+	refusals int
+	// disposing is the number of unwanted grants that are being released. After that the caller
+	// gets failure, or, if it is nil, an error that nothing is held.
+	disposing int
+	failure   error
+}
+
+// part is one of the locks that an acquire asks for.
+type part struct {
+	lock *Lock
+	// grant is nil until the lock is granted. The caller gets it once all parts are valid.
+	grant *Grant
+}
+
+// newAcquire returns an acquire of owner for l and the locks in and, with the options o except for
+// the modes and permits of and.
+func newAcquire(o *lockOptions, owner OwnerID, l *Lock, and ...*Lock) *acquire {
+	a := new(acquire)
+	a.init(l.session, "acquire", l.path, a)
+	a.sole[0].lock, a.parts = l, a.sole[:]
+	a.withdraws = true
+	a.timed = o.hold > 0
+	a.msg.Header = &a.header
+	a.msg.Owner = uint64(owner)
+	a.msg.Path = l.path
+	a.msg.Mode = lockstepv1.Mode(o.mode)
+	a.msg.WaitNs = int64(o.wait)
+	a.msg.HoldNs = int64(o.hold)
+	a.msg.DelayNs = int64(o.delay)
+	a.msg.Permits = o.permits
+	a.msg.Of = o.of
+	a.msg.Priority = o.priority
+	a.msg.Persistent = o.persistent
+	a.msg.Link = o.link
+	a.body.Acquire = &a.msg
+	a.frame.Body = &a.body
+	for _, other := range and {
+		a.parts = append(a.parts, part{lock: other})
+		a.msg.And = append(a.msg.And, &lockstepv1.LockRequest{
+			Path: other.path, Mode: lockstepv1.Mode(other.options.mode), Permits: other.options.permits, Of: other.options.of,
+		})
+	}
+	if len(and) > 0 {
+		a.path = together(a.parts)
+	}
+	return a
+}
+
+// run sends the acquire, and returns nil once all of its locks are granted and valid. Otherwise it holds none of them, or
+// releases them in the background.
+func (a *acquire) run(ctx context.Context) error {
+	return traceAcquire(ctx, a.msg.GetPath(), a.obtain)
+}
+
+func (a *acquire) obtain(ctx context.Context) error {
+	if c := a.session.cluster; c.cfg.LongWait > 0 {
+		defer c.mono().AfterFunc(c.cfg.LongWait, func() { a.reportWait(ctx) }).Stop()
+	}
+	if err := a.do(ctx); err != nil {
+		return err
+	}
+	s := a.session
+	s.mu.Lock()
+	if a.awaitValidityLocked(ctx) {
+		s.mu.Unlock()
+		return nil
+	}
+	a.ready, a.notified = make(chan struct{}), false
+	a.giveBackLocked()
+	s.mu.Unlock()
+	err := a.await(ctx)
+	if ctx.Err() != nil {
+		return withCause(cause(ctx), err)
+	}
+	return err
+}
+
+// decidedLocked implements decider.
+func (a *acquire) decidedLocked(d decision) {
+	s := a.session
+	switch {
+	case a.releasePendingLocked(d.err):
+		probe.Reached(probe.ClientAcquiredWhatItLetsGo)
+		a.reissueLocked(s.cluster.backoffFor(a.refusals))
+		a.refusals++
+		return
+	case d.err != nil:
+		a.notifyLocked(d.err)
+		return
+	case a.notified && !a.abandoned: // the session is being ended, or left to another process
+		return
+	}
+	for i := range a.parts {
+		a.attachLocked(&a.parts[i], d.token+Token(i), time.Duration(d.answer.GetGranted().GetHoldRemainingNs()))
+	}
+	if a.abandoned {
+		probe.Reached(probe.ClientCancelledTooLate)
+		if a.notified {
+			probe.Reached(probe.ClientGrantBehindATimeout)
+		}
+	}
+	if a.abandoned || a.failure != nil {
+		a.giveBackLocked()
+		return
+	}
+	a.notifyLocked(nil)
+}
+
+// attachLocked creates the handle for a part that was granted with a token. remaining is the rest of its hold if the lock was
+// granted at once, and otherwise 0.
+func (a *acquire) attachLocked(p *part, token Token, remaining time.Duration) {
+	h := a.session.grants.find(a.owner(), p.lock.path, token)
+	if h == nil {
+		probe.Reached(probe.ClientHeardOfTheEndFirst)
+		a.failure = cmp.Or(a.failure, missed(p.lock.path))
+		return
+	}
+	if errors.Is(h.endCause, ReasonReleased) {
+		// This process has released the grant, but this acquire had re-entered it before. One
+		// acquisition remains, and a new validity begins. The old contexts stay cancelled.
+		probe.Reached(probe.ClientReenteredWhatItReleases)
+		h.endCause = nil
+	}
+	if a.timed && h.capped && remaining > 0 && (!h.holdKnown || len(h.handles) == 0) {
+		// The remaining time is measured at the grant, which came after the first sending. The hold counts from that
+		// sending, even if the state has reported the grant, too. An acquire without a hold may re-enter a grant with
+		// one, but has not read the clocks.
+		h.setHold(a.first, remaining)
+	}
+	p.grant = &Grant{session: a.session, lock: p.lock, held: h}
+	h.handles = append(h.handles, p.grant)
+}
+
+// awaitValidityLocked reports whether all grants have become valid. Otherwise it sets failure, unless ctx has ended.
+func (a *acquire) awaitValidityLocked(ctx context.Context) bool {
+	s := a.session
+	now := s.cluster.now()
+	for granted := now.Mono; ; now = s.cluster.now() {
+		valid := true
+		a.failure = s.closedLocked(a.op, a.path)
+		for i := range a.parts {
+			h := a.parts[i].grant.held
+			valid, a.failure = valid && h.remainingLocked(now) > 0, cmp.Or(a.failure, h.endCause)
+		}
+		if valid || a.failure != nil {
+			return valid
+		}
+		if s.lifetime.tooSlowAt.Sub(granted) >= s.lifetime.ttl {
+			// Such grants never become valid, and only keep the locks from everybody else.
+			a.failure = &Error{Op: a.op, Path: a.path, Err: ErrLost, Detail: "the lock was granted, but the latency is too high " +
+				"for the TTL: heartbeats are acknowledged too late to keep the session valid; use a longer TTL"}
+			return false
+		}
+		probe.Reached(probe.ClientGrantWaitedForValidity)
+		if !s.waitLocked(ctx) {
+			return false
+		}
+	}
+}
+
+// giveBackLocked releases the grants, because the caller has given up or cannot have all of them. The caller is told that
+// nothing is held once the service has confirmed it.
+func (a *acquire) giveBackLocked() {
+	// A session that is being ended keeps its grants until then.
+	keeps := a.session.ending && !a.abandoned
+	a.abandoned, a.disposing = true, 1
+	for i := range a.parts {
+		switch g := a.parts[i].grant; {
+		case g == nil:
+		case keeps || g.held.endCause != nil:
+			a.failure = cmp.Or(a.failure, g.held.endCause, a.session.closedLocked(a.op, a.path))
+			g.detachLocked()
+		default:
+			if a.failure != nil {
+				probe.Reached(probe.ClientGaveBackTheOthers)
+			}
+			a.disposing++
+			g.releaseLocked(a)
+		}
+	}
+	a.disposedLocked(nil)
+}
+
+// disposedLocked handles the outcome of one such release.
+func (a *acquire) disposedLocked(err error) {
+	switch {
+	case errors.Is(err, ReasonNotHeld):
+		a.failure = cmp.Or(a.failure, missed(a.path))
+	case err != nil:
+		a.failure = err
+	}
+	a.disposing--
+	if a.disposing == 0 {
+		a.notifyLocked(cmp.Or[error](a.failure, a.withdrawn()))
+	}
+}
+
+// missed returns the error of an acquire whose grant of a lock has ended already.
+func missed(path string) error {
+	return &Error{Op: "acquire", Path: path, Err: ErrLost, Detail: "the grant ended before it reached the caller"}
+}
+
+// releasePendingLocked reports whether an acquire that was refused because of its owner's grant will
+// succeed later. It will if this process has given up that grant, by a revocation or a release, and
+// only the service has yet to learn of it. Otherwise the process still holds the lock.
+func (a *acquire) releasePendingLocked(err error) bool {
+	several := len(a.parts) > 1 && errors.Is(err, ReasonConversion)
+	if !several && !errors.Is(err, ReasonRevoked) || a.abandoned {
+		return false
+	}
+	ended := 0
+	for i := range a.parts {
+		switch h := a.session.grants.at(a.owner(), a.parts[i].lock.path); {
+		case h == nil:
+		case h.endCause == nil:
+			return false
+		default:
+			ended++
+		}
+	}
+	return !several || ended > 0
+}
+
+// reportWait logs who is in the way of a request that has waited for Config.LongWait. A client reports one request at a time, and
+// skips those that become due meanwhile.
+func (a *acquire) reportWait(ctx context.Context) {
+	c := a.session.cluster
+	if !c.reporting.CompareAndSwap(false, true) {
+		return
+	}
+	defer c.reporting.Store(false)
+	m := &lockstepv1.Explain{Path: a.sole[0].lock.path, Limit: 1}
+	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: m}}
+	x, err := read(ctx, c, "explain", m.GetPath(), readOptions{}, frame, (*lockstepv1.NodeFrame).GetExplanation)
+	if err != nil || len(x.GetWaiters()) == 0 {
+		return // an outage is logged elsewhere
+	}
+	var holders []string
+	for _, blocker := range x.GetWaiters()[0].GetInTheWay() {
+		for _, s := range x.GetSessions() {
+			if blocker.GetHolder().GetSession() == s.GetSession() {
+				holders = append(holders, s.GetLabel())
+			}
+		}
+	}
+	c.log.Warn("still waiting for a lock", "path", a.path, "after", c.cfg.LongWait, "holders", holders)
+}
+
+// traceAcquire calls acquire in a span of its own if ctx has a span. It uses the provider of that span, so the client needs no option.
+func traceAcquire(ctx context.Context, path string, acquire func(context.Context) error) error {
+	parent := trace.SpanFromContext(ctx)
+	if !parent.SpanContext().IsValid() {
+		return acquire(ctx)
+	}
+	ctx, span := parent.TracerProvider().Tracer("lockstep/client").Start(ctx, "lockstep.acquire",
+		trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(attribute.String("lockstep.path", path)))
+	defer span.End()
+	err := acquire(ctx)
+	if err != nil {
+		span.SetStatus(codes.Error, errorKind(err))
+	}
+	return err
+}
+
+// errorKind leaves out the details of an error, which may quote labels and arguments.
+func errorKind(err error) string {
+	if e, is := errors.AsType[*Error](err); is && e.Err != nil {
+		return e.Err.Error()
+	}
+	return "failed"
+}
+
+// propagate sends the span of ctx with a call that is not submitted yet.
+func (c *call) propagate(ctx context.Context) {
+	c.frame.TraceContext = tracecontext.Encode(trace.SpanContextFromContext(ctx))
+}

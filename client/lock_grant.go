@@ -1,0 +1,234 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/validity"
+	"lockstep/internal/probe"
+)
+
+// held is a grant of the session. All acquisitions of its owner share it. Guarded by Session.mu.
+type held struct {
+	// session, path and owner never change and can be read without Session.mu. A conversion replaces info.
+	session *Session
+	path    string
+	owner   OwnerID
+	info    GrantInfo
+	// handles are this process's unreleased acquisitions.
+	handles []*Grant
+	// capped is set if the grant has a limited hold, whose validity is hold. holdKnown is false
+	// until the client knows the remaining time.
+	capped, holdKnown bool
+	hold              validity.Span
+	// endCause is why the grant is permanently invalid in this process, nil while it is not.
+	endCause error
+	// revocation is the number of the revocation that is being answered, 0 if there is none.
+	revocation uint64
+	// revoker is the operator who revoked the grant, nil if unknown.
+	revoker *Revoker
+	// converting is set while a conversion is undecided.
+	converting bool
+	ctx        context.Context
+	cancel     context.CancelCauseFunc
+}
+
+// remainingLocked returns how much longer the grant is valid.
+func (h *held) remainingLocked(now validity.Reading) time.Duration {
+	s := h.session
+	if s.cause != nil || s.ending || h.endCause != nil || !h.holdKnown {
+		return 0
+	}
+	left := s.lifetime.grantSpan.Remaining(now)
+	if !h.capped {
+		return left
+	}
+	return min(left, h.hold.Remaining(now))
+}
+
+// expiryErrorLocked returns why the validity of the grant has ended.
+func (h *held) expiryErrorLocked(now validity.Reading) *Error {
+	e := h.lost("no heartbeat was acknowledged in time")
+	e.Cause = h.session.cause
+	if h.capped && h.hold.Remaining(now) <= 0 {
+		probe.Reached(probe.ClientHoldRanOut)
+		e.Detail = "the hold has ended"
+	} else if e.Cause == nil {
+		e.Cause = h.session.Refusal()
+	}
+	return e
+}
+
+// setHold records what remained of the hold at some moment after the reading from.
+func (h *held) setHold(from validity.Reading, remaining time.Duration) {
+	h.hold, h.holdKnown = validity.Since(from, validity.HoldLength(remaining)), true
+}
+
+// holdQuery asks what remains of a hold that was granted after a wait. The client cannot know how long the event took.
+type holdQuery struct {
+	call
+	held *held
+}
+
+func (h *held) askForHoldLocked() {
+	probe.Reached(probe.ClientAskedWhatRemains)
+	s, q := h.session, &holdQuery{held: h}
+	q.handler = q
+	q.session = s
+	q.timed = true
+	q.frame.Body = &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{
+		Session: uint64(s.id), Owner: uint64(h.owner), Path: h.path, Token: uint64(h.info.Token), ForHold: true,
+	}}
+	s.link.submit(&q.call)
+}
+
+// answered implements handler. If the grant has ended, an event says so.
+func (q *holdQuery) answered(_ *call, f *lockstepv1.NodeFrame, _ error) {
+	s, h := q.session, q.held
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if v := f.GetValidated(); v.GetHeld() && !h.holdKnown {
+		h.setHold(q.first, time.Duration(v.GetHoldRemainingNs()))
+		s.wakeLocked()
+	}
+}
+
+// overdue implements handler: the grant is not valid without the answer.
+func (q *holdQuery) overdue(*call) bool { return false }
+
+// contextLocked returns the grant's context. It creates a new one if the grant has become valid
+// again.
+func (h *held) contextLocked(now validity.Reading) context.Context {
+	valid := h.remainingLocked(now) > 0
+	if h.ctx == nil || valid && h.ctx.Err() != nil {
+		h.ctx, h.cancel = context.WithCancelCause(context.Background())
+		h.session.grants.watched[h] = struct{}{}
+	}
+	switch {
+	case valid:
+		h.session.armLocked(now)
+	case h.endCause != nil:
+		h.invalidateLocked(h.endCause)
+	default:
+		h.invalidateLocked(h.expiryErrorLocked(now))
+	}
+	return h.ctx
+}
+
+// invalidateLocked cancels the grant's context.
+func (h *held) invalidateLocked(why error) {
+	delete(h.session.grants.watched, h)
+	if h.cancel != nil {
+		h.cancel(why)
+	}
+}
+
+// endValidityLocked ends the grant's validity permanently. Acquires that still wait for the grant to become
+// valid fail with why.
+func (h *held) endValidityLocked(why error) {
+	h.endCause = cmp.Or(h.endCause, why)
+	h.invalidateLocked(why)
+	if len(h.handles) > 0 {
+		h.session.wakeLocked()
+	}
+}
+
+// loseLocked handles a grant that has ended.
+func (h *held) loseLocked(why error) {
+	h.session.grants.remove(h)
+	h.endValidityLocked(why)
+}
+
+// endedLocked handles the event that the grant has ended. by is nil unless an operator ended it at once.
+func (h *held) endedLocked(reason EndReason, by *Revoker) {
+	h.revoker = cmp.Or(by, h.revoker)
+	why := h.lost(reason.String() + h.by())
+	if reason == EndRevoked || reason == EndBroken || reason == EndWounded {
+		why.Reason = ReasonRevoked
+	}
+	h.loseLocked(why)
+}
+
+// unknown returns the error of a grant whose end the client has missed.
+func (h *held) unknown() *Error { return h.lost("the service no longer has the grant") }
+
+// by returns the end of a sentence about the grant's revocation.
+func (h *held) by() string {
+	if h.revoker == nil {
+		return ""
+	}
+	return " by " + h.revoker.String()
+}
+
+func (h *held) lost(detail string) *Error {
+	return &Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: detail}
+}
+
+// grantSet holds the grants that a session has at the position up to which it has seen its events. Guarded by Session.mu.
+type grantSet struct {
+	byLock map[ownedLock]*held
+	// watched holds the grants whose context is yet to be cancelled.
+	watched map[*held]struct{}
+}
+
+// ownedLock identifies a grant at one position: an owner never has two grants on a lock.
+type ownedLock struct {
+	owner OwnerID
+	path  string
+}
+
+func newGrantSet() grantSet {
+	return grantSet{byLock: make(map[ownedLock]*held), watched: make(map[*held]struct{})}
+}
+
+// at returns an owner's grant on a lock, or nil.
+func (g *grantSet) at(owner OwnerID, path string) *held { return g.byLock[ownedLock{owner, path}] }
+
+// find returns the grant that has or had a token, or nil if it has ended.
+func (g *grantSet) find(owner OwnerID, path string, token Token) *held {
+	if h := g.at(owner, path); h != nil && h.info.holding() <= token && token <= h.info.Token {
+		return h
+	}
+	return nil
+}
+
+// has reports whether h has not been removed. Another grant may have taken its place.
+func (g *grantSet) has(h *held) bool { return g.at(h.owner, h.path) == h }
+
+func (g *grantSet) remove(h *held) {
+	if g.has(h) {
+		delete(g.byLock, ownedLock{h.owner, h.path})
+	}
+}
+
+// adopt records that the session has a grant. The grant may be new, known, or converted from a known one.
+func (g *grantSet) adopt(s *Session, info GrantInfo) *held {
+	h := g.at(info.Owner, info.Path)
+	if h != nil && h.info.holding() == info.holding() {
+		if info.Token > h.info.Token { // otherwise a conversion that is in progress may have reduced the mode
+			h.info = info
+		}
+		return h
+	}
+	if h != nil {
+		h.loseLocked(h.unknown())
+	}
+	h = &held{session: s, path: info.Path, owner: info.Owner, info: info, capped: info.Until != 0, holdKnown: info.Until == 0}
+	g.byLock[ownedLock{h.owner, h.path}] = h
+	return h
+}
+
+// acquisitions returns the unreleased acquisitions of valid and recoverable grants, ordered by token.
+func (g *grantSet) acquisitions() []*Grant {
+	var all []*Grant
+	for _, h := range g.byLock {
+		if h.endCause == nil {
+			all = append(all, h.handles...)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *Grant) int { return cmp.Compare(a.held.info.Token, b.held.info.Token) })
+	return all
+}

@@ -1,0 +1,124 @@
+package client
+
+import (
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/point"
+)
+
+func position(p *lockstepv1.Position) Position { return Position(point.At(p.GetIndex(), p.GetN())) }
+
+func wirePosition(p Position) *lockstepv1.Position {
+	return &lockstepv1.Position{Index: point.Point(p).Index(), N: point.Point(p).N()}
+}
+
+func later(a, b Position) Position {
+	if a.Compare(b) < 0 {
+		return b
+	}
+	return a
+}
+
+// The functions that translate messages are generated from these lines; internal/generate explains them.
+//
+//lockstep:copy grantInfo(*lockstepv1.Grant) GrantInfo TraceID=TraceId
+//lockstep:copy waiterInfo(*lockstepv1.Waiter) WaiterInfo Cluster=-
+//lockstep:copy lockInfo(*lockstepv1.Lock) LockInfo Cluster=-
+//lockstep:copy value(*lockstepv1.Value) *Value
+//lockstep:copy rulesInfo(*lockstepv1.Rules) Rules
+//lockstep:copy sessionInfo(*lockstepv1.SessionInfo) SessionInfo Requests=RequestsPerSecond Cluster=-
+//lockstep:copy revoker(*lockstepv1.Revoker) *Revoker
+//lockstep:copy event(*lockstepv1.Event) Event Clock=timeOfDay(ClockNs) Locks=- Cluster=-
+//lockstep:copy readInfo(*lockstepv1.ReadInfo) ReadInfo More=- Cluster=- Parts=-
+//lockstep:copy mark(*lockstepv1.ClockMark) clockMark from=LogTimeNs at=timeOfDay(ClockNs)
+//lockstep:copy member(*lockstepv1.Member) Member
+
+func finishLockInfo(l *LockInfo, _ *lockstepv1.Lock) {
+	for i := range l.Holders {
+		l.Holders[i].Path = l.Path
+	}
+}
+
+// timeOfDay converts Unix time in nanoseconds. In the protocol, 0 means the zero time.
+func timeOfDay(ns int64) time.Time {
+	if ns == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, ns).UTC()
+}
+
+// origin is the name of the cluster from which an answer comes, or empty without a federation. Its methods write that name
+// into the answer, because positions, log times and the numbers of sessions mean nothing in other clusters.
+type origin string
+
+func (c *Cluster) origin() origin {
+	if !c.federated.Load() {
+		return ""
+	}
+	return origin(c.Name())
+}
+
+func (o origin) position(p *Position) {
+	if *p != (Position{}) {
+		*p = Position(point.Point(*p).In(string(o)))
+	}
+}
+
+func (o origin) grant(g *GrantInfo) { o.position(&g.Since) }
+
+func (o origin) lock(l *LockInfo) {
+	l.Cluster = string(o)
+	forEach(l.Holders, o.grant)
+}
+
+func (o origin) waiter(w *WaiterInfo) {
+	w.Cluster = string(o)
+	o.position(&w.Since)
+}
+
+func (o origin) session(s *SessionInfo) {
+	s.Cluster = string(o)
+	o.position(&s.Opened)
+}
+
+func (o origin) read(r *ReadInfo) {
+	r.Cluster = string(o)
+	o.position(&r.Position)
+}
+
+func (o origin) event(e *Event) {
+	e.Cluster = string(o)
+	o.position(&e.Position)
+	forEach(e.Locks, o.lock)
+}
+
+func (o origin) readInfo(m *lockstepv1.ReadInfo) ReadInfo {
+	r := readInfo(m)
+	o.read(&r)
+	return r
+}
+
+func (o origin) lockInfo(m *lockstepv1.Lock) LockInfo {
+	l := lockInfo(m)
+	o.lock(&l)
+	return l
+}
+
+func (o origin) waiterInfo(m *lockstepv1.Waiter) WaiterInfo {
+	w := waiterInfo(m)
+	o.waiter(&w)
+	return w
+}
+
+func (o origin) sessionInfo(m *lockstepv1.SessionInfo) SessionInfo {
+	s := sessionInfo(m)
+	o.session(&s)
+	return s
+}
+
+func forEach[T any](items []T, change func(*T)) {
+	for i := range items {
+		change(&items[i])
+	}
+}

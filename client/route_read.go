@@ -1,0 +1,237 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/internal/backend"
+	"lockstep/engine/routes"
+)
+
+// share is one cluster's answer to a read of a prefix.
+type share[A backend.Response] struct {
+	from   *Cluster
+	answer A
+	// table says which paths the answer covers. It is nil if the cluster serves the whole prefix.
+	table *routes.Table
+	err   error
+}
+
+// gathering is a read of a prefix whose paths may belong to several clusters.
+type gathering[A backend.Response] struct {
+	target     Target
+	op, prefix string
+	options    readOptions
+	// fetch asks one cluster. alone is set if no other is asked. Calls may be concurrent.
+	fetch func(ctx context.Context, cluster *Cluster, alone bool) (A, error)
+}
+
+// gather returns the responses of all owners for a Client, and a single response for a Cluster.
+func (g gathering[A]) gather(ctx context.Context) ([]share[A], error) {
+	ctx, cancel := g.options.limit(ctx, g.target.homeCluster())
+	defer cancel()
+	if c, is := g.target.(*Client); is {
+		return g.gatherFromOwners(ctx, c)
+	}
+	var s share[A]
+	err := route(ctx, g.target, routed{op: g.op, path: g.prefix}, func(ctx context.Context, cluster *Cluster, _ time.Duration) error {
+		s = g.ask(ctx, cluster, true /* alone */)
+		return s.err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return []share[A]{s}, nil
+}
+
+// gatherFromOwners returns responses that cover each path of the prefix exactly once. It retries if
+// a range moves between two responses.
+func (g gathering[A]) gatherFromOwners(ctx context.Context, c *Client) ([]share[A], error) {
+	prefix := cmp.Or(g.prefix, routes.Root)
+	q := routed{op: g.op, path: g.prefix, began: c.home.mono().Now()}
+	var latest routes.Routes
+	for {
+		owners, err := c.router.clustersNamed(c.router.routes().Below(prefix).Owners())
+		if err != nil {
+			return nil, withOp(g.op, g.prefix, err)
+		}
+		shares := make([]share[A], len(owners))
+		inParallel(owners, func(i int, cluster *Cluster) { shares[i] = g.ask(ctx, cluster, len(owners) == 1) })
+		latest = g.learn(c.router, latest, shares)
+		if complete := covering(latest, prefix, shares); complete != nil {
+			return complete, nil
+		}
+		var why error = errRerouted
+		for _, s := range shares {
+			if s.err != nil && !c.follow(ctx, s.from, prefix, s.err) {
+				return nil, s.err
+			}
+			why = cmp.Or(s.err, why)
+		}
+		if err := q.pause(ctx, c.home, why); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (g gathering[A]) ask(ctx context.Context, cluster *Cluster, alone bool) share[A] {
+	s := share[A]{from: cluster}
+	err := g.target.attempt(ctx, cluster, routed{path: cmp.Or(g.prefix, routes.Root)}, func(ctx context.Context) (err error) {
+		s.answer, err = g.fetch(ctx, cluster, alone)
+		return err
+	})
+	if err == nil {
+		s.table, err = cluster.parseTable(s.answer.GetInfo().GetRoutes())
+	}
+	s.err = cluster.blame(err)
+	return s
+}
+
+// learn merges the tables of answers into the routes from earlier ones. No single table need be right about all clusters. If the answers
+// contradict the client's table, it adopts the result.
+func (g gathering[A]) learn(r *router, latest routes.Routes, shares []share[A]) routes.Routes {
+	merged := routes.Table{Confirmed: true}
+	outdated := false
+	for _, s := range shares {
+		if s.table != nil {
+			latest = latest.Merge(s.table.Routes)
+			merged.Federation, merged.Clusters = s.table.Federation, merged.Clusters.Merge(s.table.Clusters...)
+			outdated = outdated || !agrees(r.routes(), cmp.Or(g.prefix, routes.Root), s.from.Name(), s.table)
+		}
+	}
+	if merged.Federation != "" {
+		merged.Routes = latest
+		r.learn(&merged, outdated)
+	}
+	return latest
+}
+
+// covering returns the answers of the owners of a prefix, or nil unless each has answered for exactly its paths.
+func covering[A backend.Response](all routes.Routes, prefix string, shares []share[A]) (complete []share[A]) {
+	if len(shares) == 1 && shares[0].err == nil && shares[0].table.ServesAll(prefix) {
+		return shares
+	}
+	for _, owner := range all.Below(prefix).Owners() {
+		i := slices.IndexFunc(shares, func(s share[A]) bool { return s.from.Name() == owner })
+		if i < 0 || shares[i].err != nil || !agrees(all, prefix, owner, shares[i].table) {
+			return nil
+		}
+		complete = append(complete, shares[i])
+	}
+	return complete
+}
+
+// readOf returns the ReadInfo of one answer, with those of all as its parts if there are several.
+func readOf[A backend.Response](shares []share[A], i int) ReadInfo {
+	read := shares[i].from.origin().readInfo(shares[i].answer.GetInfo())
+	if len(shares) > 1 {
+		for _, s := range shares {
+			read.Parts = append(read.Parts, s.from.origin().readInfo(s.answer.GetInfo()))
+		}
+	}
+	return read
+}
+
+// inParallel calls do for each of at least one cluster, and waits for all calls.
+func inParallel(clusters []*Cluster, do func(i int, cluster *Cluster)) {
+	var calls sync.WaitGroup
+	for i := 1; i < len(clusters); i++ {
+		calls.Go(func() { do(i, clusters[i]) })
+	}
+	do(0, clusters[0])
+	calls.Wait()
+}
+
+// pathItem is an item of a listing that is ordered by path.
+type pathItem interface{ GetPath() string }
+
+// GetInfo implements backend.Response.
+func (p page[T]) GetInfo() *lockstepv1.ReadInfo { return p.read }
+
+// listByPath is like paged, but merges the pages of all clusters that have paths at or below prefix.
+func listByPath[T pathItem, U any](
+	ctx context.Context, source gathering[page[T]], convert func(origin, T) U,
+	fetch func(ctx context.Context, cluster *Cluster, last T) (page[T], error),
+) *List[U] {
+	l := new(List[U])
+	l.items = func(yield func(U, error) bool) {
+		m := &mergedPages[T]{source: source}
+		m.source.fetch = func(ctx context.Context, cluster *Cluster, _ bool) (page[T], error) {
+			return fetch(ctx, cluster, m.last)
+		}
+		err := m.begin(ctx)
+		for err == nil {
+			i := backend.FirstOf(m.unread, func(a, b T) int { return strings.Compare(a.GetPath(), b.GetPath()) })
+			l.read = m.reads[max(i, 0)]
+			if i < 0 {
+				return
+			}
+			m.last, m.unread[i] = m.unread[i][0], m.unread[i][1:]
+			if !yield(convert(origin(l.read.Cluster), m.last), nil) {
+				return
+			}
+			if len(m.unread[i]) == 0 && m.pages[i].answer.more {
+				err = m.refill(ctx, i)
+			}
+		}
+		var none U
+		yield(none, err)
+	}
+	return l
+}
+
+// mergedPages has the current page of each cluster of a listing.
+type mergedPages[T pathItem] struct {
+	// source fetches the items after last.
+	source gathering[page[T]]
+	last   T
+	// unread and reads have an element for each of the pages.
+	pages  []share[page[T]]
+	unread [][]T
+	reads  []ReadInfo
+}
+
+// begin fetches a page from each owner.
+func (m *mergedPages[T]) begin(ctx context.Context) (err error) {
+	m.pages, err = m.source.gather(ctx)
+	m.unread = nil
+	for _, p := range m.pages {
+		m.unread = append(m.unread, p.answer.items)
+	}
+	m.describe()
+	return err
+}
+
+// refill fetches the next page of one cluster. If that has gained or lost paths, the pages of the others no longer fit.
+func (m *mergedPages[T]) refill(ctx context.Context, i int) error {
+	if len(m.pages) == 1 {
+		return m.begin(ctx)
+	}
+	t, prefix, old := m.source.target, cmp.Or(m.source.prefix, routes.Root), m.pages[i]
+	ctx, cancel := m.source.options.limit(ctx, old.from)
+	defer cancel()
+	next := m.source.ask(ctx, old.from, false /* alone */)
+	if next.err != nil && !t.follow(ctx, old.from, prefix, next.err) {
+		return next.err
+	}
+	if next.err != nil || !agrees(old.table.Routes, prefix, old.from.Name(), next.table) {
+		return m.begin(ctx)
+	}
+	m.pages[i], m.unread[i] = next, next.answer.items
+	m.describe()
+	return nil
+}
+
+func (m *mergedPages[T]) describe() {
+	more := slices.ContainsFunc(m.pages, func(p share[page[T]]) bool { return p.answer.more })
+	m.reads = make([]ReadInfo, len(m.pages))
+	for i := range m.reads {
+		m.reads[i] = readOf(m.pages, i)
+		m.reads[i].More = more
+	}
+}

@@ -1,0 +1,441 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine/routes"
+)
+
+// watchSource is a watch of one cluster or of several. Its last item has ReasonMoved if the owners of its paths change.
+type watchSource interface {
+	watchStream
+	// confirm asks for a proof, and returns its number. Unlike the other methods, it is safe for concurrent use.
+	confirm() uint64
+	// gap returns what to tell the program if another watch replaces this one, or nil if this one has never begun.
+	gap() *CompactedError
+}
+
+var (
+	_ watchSource = (*watch)(nil)
+	_ watchSource = (*mergedWatch)(nil)
+)
+
+// watched returns the clusters that a watch needs. That of "/" needs all: each has sessions, and may have
+// paths that the principal will be allowed to read later.
+func (c *Client) watched(prefix string, all routes.Routes) ([]*Cluster, error) {
+	names := all.Below(prefix).Owners()
+	if prefix == routes.Root {
+		names = slices.Compact(slices.Sorted(slices.Values(append(names, c.router.clusters().Names()...))))
+	}
+	return c.router.clustersNamed(names)
+}
+
+// startWatch starts a watch at the clusters that the table names. present has the result of locate, or is nil.
+func (c *Client) startWatch(prefix string, o watchOptions, present map[*Cluster]*Position) watchSource {
+	all := c.router.routes()
+	clusters, err := c.watched(prefix, all)
+	if err == nil && o.after != nil && (len(clusters) > 1 || !clusters[0].hasPosition(*o.after, all.Find(prefix))) {
+		err = errForeignPosition
+	}
+	if err != nil {
+		return c.home.reader.watches.add(prefix, watchOptions{wrong: o.wrong, failure: err})
+	}
+	start := func(cluster *Cluster, o watchOptions) *watch {
+		if o.listing && present[cluster] != nil {
+			o.after = present[cluster]
+		}
+		o.expects = func(table *routes.Table) bool { return agrees(all, prefix, cluster.Name(), table) }
+		w := cluster.reader.watches.add(prefix, o)
+		w.untrack = c.router.track(&pendingRequest{at: cluster, interrupt: w.interrupt, needed: func() bool {
+			return c.router.leadsTo(cluster, prefix) || prefix == routes.Root && !c.router.isRemoved(cluster)
+		}})
+		return w
+	}
+	if len(clusters) == 1 {
+		return start(clusters[0], o)
+	}
+	return mergeWatches(clusters, o, start)
+}
+
+// hasPosition reports whether a position of a path with this route belongs to the log of the cluster. One without
+// a name is older than the federation, and so belongs to the first owner.
+func (c *Cluster) hasPosition(p Position, route routes.Route) bool {
+	if p.Cluster() != "" {
+		return p.Cluster() == c.Name()
+	}
+	return p == Position{} || route.Number == 0
+}
+
+// locate brings the table up to date for a prefix, and returns the present position of each owner. A listing from a node that is behind
+// that position could show the state before a move.
+func (c *Client) locate(ctx context.Context, prefix string, options readOptions) (map[*Cluster]*Position, error) {
+	g := gathering[*lockstepv1.LockList]{target: c, op: "watch", prefix: prefix, options: options}
+	g.fetch = func(ctx context.Context, cluster *Cluster, _ bool) (*lockstepv1.LockList, error) {
+		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: prefix, Limit: 1}}}
+		return readOwn(ctx, cluster, g.op, prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
+	}
+	shares, err := g.gather(ctx)
+	present := map[*Cluster]*Position{}
+	for _, s := range shares {
+		present[s.from] = new(position(s.answer.GetInfo().GetPosition()))
+	}
+	return present, err
+}
+
+// routedWatch is a watch that follows its paths from cluster to cluster.
+type routedWatch struct {
+	client  *Client
+	prefix  string
+	options watchOptions
+	// source is nil while the owners are being located.
+	source watchSource
+	// gone is yielded in the place of the next listing, unless it is nil.
+	gone *CompactedError
+	// tries counts the sources and searches in a row that have yielded nothing.
+	tries int
+}
+
+// next waits for the next item. It returns false if the watch ended without one.
+func (w *routedWatch) next(ctx context.Context) (watchItem, bool) {
+	for {
+		if w.source == nil {
+			switch err := w.restart(ctx); {
+			case ctx.Err() != nil:
+				return watchItem{}, false
+			case err == nil:
+			case !Retryable(err):
+				return watchItem{err: err, last: true}, true
+			case w.options.confirm > 0:
+				return unconfirmedItem(err), true
+			}
+			continue
+		}
+		item, ok := w.source.next(ctx)
+		if !item.last || !errors.Is(item.err, ReasonMoved) {
+			return w.deliver(item), ok
+		}
+		if !w.options.listing { // otherwise the program has no state yet, or knows of a gap
+			w.noteGap(w.source.gap())
+		}
+		w.stop()
+	}
+}
+
+func unconfirmedItem(why error) watchItem {
+	event := Event{Kind: EventUnconfirmed}
+	if e, is := errors.AsType[*Error](why); is {
+		event.Cluster = e.Cluster
+	}
+	return watchItem{event: event}
+}
+
+// noteGap makes the watch continue with a listing, unless gone is nil.
+func (w *routedWatch) noteGap(gone *CompactedError) {
+	if gone != nil {
+		w.gone = gone
+		w.options.listing, w.options.after = true, nil
+	}
+}
+
+// deliver returns an item as the program gets it.
+func (w *routedWatch) deliver(item watchItem) watchItem {
+	if item.event.Kind == EventUnconfirmed {
+		return item
+	}
+	if item.event.Kind == EventListing && w.gone != nil {
+		item = watchItem{err: w.gone.with(item.event)}
+	}
+	w.options.listing, w.options.after = false, nil
+	w.gone, w.tries = nil, 0
+	return item
+}
+
+// restart finds the owners, and starts a source there.
+func (w *routedWatch) restart(ctx context.Context) error {
+	c := w.client
+	if w.tries > 0 {
+		c.home.pause(ctx, min(w.tries, maxProbeTries))
+	}
+	w.tries++
+	present, err := c.locate(ctx, w.prefix, readOptions{timeout: max(w.options.confirm, c.home.cfg.DialTimeout)})
+	if err != nil {
+		return err
+	}
+	if err := w.checkPosition(); err != nil {
+		return err
+	}
+	w.source = c.startWatch(w.prefix, w.options, present)
+	return nil
+}
+
+// checkPosition decides what becomes of the position of WatchAfter, once the table is up to date.
+func (w *routedWatch) checkPosition() error {
+	all := w.client.router.routes()
+	clusters, _ := w.client.watched(w.prefix, all) // startWatch meets the same error
+	switch {
+	case w.options.after == nil || len(clusters) == 0:
+	case w.options.listing:
+		w.options.after = nil // the present is not older
+	case len(clusters) > 1:
+		return &Error{Op: "watch", Path: w.prefix, Err: ErrInvalid, Detail: "the watch covers several clusters, " +
+			"and a position belongs to one: begin with a listing, or watch a narrower prefix"}
+	case !clusters[0].hasPosition(*w.options.after, all.Find(w.prefix)):
+		w.noteGap(&CompactedError{Moved: true})
+	}
+	return nil
+}
+
+func (w *routedWatch) stop() {
+	if w.source != nil {
+		w.source.stop()
+		w.source = nil
+	}
+}
+
+func (w *watch) confirm() uint64 {
+	w.hub.mu.Lock()
+	defer w.hub.mu.Unlock()
+	return w.confirmLocked()
+}
+
+func (w *watch) gap() *CompactedError {
+	w.hub.mu.Lock()
+	defer w.hub.mu.Unlock()
+	if !w.admitted && w.after == nil && w.gone == nil {
+		return nil
+	}
+	return new(*cmp.Or(w.gone, &CompactedError{Moved: true}))
+}
+
+// interrupt ends the watch as a move does.
+func (w *watch) interrupt() {
+	w.hub.mu.Lock()
+	defer w.hub.mu.Unlock()
+	w.failLocked(errRerouted)
+}
+
+// acceptsLocked reports whether a subscription that began under a table covers the paths that the watch expects of this cluster. A watch
+// that resumes needs no further check, because the node ends it at the next move.
+func (w *watch) acceptsLocked(table *routes.Table) bool {
+	resumes := w.admitted && !w.listing
+	return resumes || w.expects == nil || w.expects(table)
+}
+
+// startedLocked handles the first frame of a subscription.
+func (h *watchHub) startedLocked(s *subscription, m *lockstepv1.WatchStarted) {
+	table, err := h.link.cluster.parseTable(m.GetRoutes())
+	s.table = table
+	for w := range s.watches {
+		if err != nil || !w.acceptsLocked(table) {
+			w.failLocked(cmp.Or[error](err, errRerouted))
+			delete(s.watches, w)
+			w.subscription = nil
+			continue
+		}
+		w.admitted = true
+	}
+	if s.state == subscriptionStarting {
+		h.runLocked(s, position(m.GetPosition()))
+	}
+}
+
+// mergedWatch joins the watches of one prefix in several clusters. Each lock belongs to one of them, so its events stay in order.
+type mergedWatch struct {
+	cluster *Cluster
+	parts   []*watchPart
+	// changed is shared by all parts, and turn is the one to look at next.
+	changed chan struct{}
+	turn    int
+	// listing collects the listings of the parts. It is nil once events may be yielded.
+	listing *Event
+	// ready has the items to yield next.
+	ready []watchItem
+	// gone is set if a part has lost events.
+	gone *CompactedError
+	// confirmTimer is nil without WatchConfirm.
+	confirmTimer    clockwork.Timer
+	confirmInterval time.Duration
+
+	mu sync.Mutex
+	// rounds has the oldest and the latest request for a proof that are unanswered. asked counts all.
+	rounds []confirmRound
+	asked  uint64
+}
+
+// watchPart is the watch of one cluster.
+type watchPart struct {
+	*watch
+	listed bool
+	// proof is the last one that was taken from the watch.
+	proof watchProof
+}
+
+// confirmRound is a request for a proof from all parts.
+type confirmRound struct {
+	proof watchProof
+	// numbers has the number of the proof that each part must reach.
+	numbers []uint64
+}
+
+func mergeWatches(clusters []*Cluster, o watchOptions, start func(*Cluster, watchOptions) *watch) *mergedWatch {
+	m := &mergedWatch{cluster: clusters[0], changed: make(chan struct{}, 1), confirmInterval: o.confirm}
+	if o.listing {
+		m.listing = &Event{Kind: EventListing}
+	}
+	if o.confirm > 0 {
+		m.confirmTimer = m.cluster.mono().NewTimer(0)
+	}
+	o.confirm, o.changed = 0, m.changed
+	for _, cluster := range clusters {
+		m.parts = append(m.parts, &watchPart{watch: start(cluster, o)})
+	}
+	return m
+}
+
+func (m *mergedWatch) next(ctx context.Context) (watchItem, bool) {
+	var confirmDue <-chan time.Time
+	if m.confirmTimer != nil {
+		confirmDue = m.confirmTimer.Chan()
+	}
+	for len(m.ready) == 0 {
+		if m.advance() {
+			continue
+		}
+		select {
+		case <-m.changed:
+		case <-confirmDue:
+			m.confirmTimer.Reset(m.confirmInterval)
+			m.confirmOrReport()
+		case <-ctx.Done():
+			return watchItem{}, false
+		}
+	}
+	item := m.ready[0]
+	m.ready = m.ready[1:]
+	return item, true
+}
+
+// advance handles one item of a part, and reports whether there was any.
+func (m *mergedWatch) advance() bool {
+	for range m.parts {
+		p := m.parts[m.turn]
+		m.turn = (m.turn + 1) % len(m.parts)
+		if m.heldBack(p) {
+			continue
+		}
+		if item, found := p.take(); found {
+			m.handle(p, item)
+			return true
+		}
+	}
+	return false
+}
+
+// heldBack reports whether the events of a part wait for the listings of others.
+func (m *mergedWatch) heldBack(p *watchPart) bool { return m.listing != nil && p.listed }
+
+func (m *mergedWatch) handle(p *watchPart, item watchItem) {
+	switch gone, lost := errors.AsType[*CompactedError](item.err); {
+	case lost: // the program expects a listing of the whole prefix
+		m.gone = gone
+		m.ready = append(m.ready, watchItem{err: errRerouted, last: true})
+	case item.event.Kind == EventListing:
+		m.addListing(p, item.event)
+	case item.proof != nil:
+		p.proof = *item.proof
+		m.finishRounds()
+	default:
+		item.err = p.hub.link.cluster.blame(item.err)
+		m.ready = append(m.ready, item)
+	}
+}
+
+func (m *mergedWatch) addListing(p *watchPart, listing Event) {
+	p.listed = true
+	m.listing.Locks = append(m.listing.Locks, listing.Locks...)
+	if listing.Clock.After(m.listing.Clock) {
+		m.listing.Clock = listing.Clock
+	}
+	if slices.ContainsFunc(m.parts, func(p *watchPart) bool { return !p.listed }) {
+		return
+	}
+	slices.SortFunc(m.listing.Locks, func(a, b LockInfo) int { return strings.Compare(a.Path, b.Path) })
+	m.ready = append(m.ready, watchItem{event: *m.listing})
+	m.listing = nil
+}
+
+func (m *mergedWatch) confirm() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.confirmLocked()
+}
+
+// confirmLocked keeps the oldest round, so that frequent requests cannot starve each other.
+func (m *mergedWatch) confirmLocked() uint64 {
+	m.asked++
+	round := confirmRound{proof: watchProof{Number: m.asked, Sent: m.cluster.now()}}
+	for _, p := range m.parts {
+		round.numbers = append(round.numbers, p.confirm())
+	}
+	m.rounds = append(m.rounds[:min(len(m.rounds), 1)], round)
+	return m.asked
+}
+
+// confirmOrReport asks for a confirmation, or names the clusters from which the last one has not come.
+func (m *mergedWatch) confirmOrReport() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.rounds) == 0 {
+		m.confirmLocked()
+		return
+	}
+	for i, p := range m.parts {
+		if p.proof.Number < m.rounds[0].numbers[i] && !m.heldBack(p) {
+			m.ready = append(m.ready, watchItem{event: Event{Kind: EventUnconfirmed, Cluster: p.hub.link.cluster.Name()}})
+		}
+	}
+}
+
+// finishRounds confirms the rounds that all parts have answered.
+func (m *mergedWatch) finishRounds() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for ; len(m.rounds) > 0; m.rounds = m.rounds[1:] {
+		proof := m.rounds[0].proof
+		for i, p := range m.parts {
+			if p.proof.Number < m.rounds[0].numbers[i] {
+				return
+			}
+			proof.ACLVersion += p.proof.ACLVersion // each only rises, so the sum changes with any
+		}
+		m.ready = append(m.ready, watchItem{event: Event{Kind: EventConfirmed}, proof: &proof})
+	}
+}
+
+func (m *mergedWatch) gap() *CompactedError {
+	gone := m.gone
+	for _, p := range m.parts {
+		if other := p.gap(); gone == nil || other != nil && other.Restored {
+			gone = other
+		}
+	}
+	return gone
+}
+
+func (m *mergedWatch) stop() {
+	if m.confirmTimer != nil {
+		m.confirmTimer.Stop()
+	}
+	for _, p := range m.parts {
+		p.stop()
+	}
+}

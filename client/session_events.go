@@ -1,0 +1,226 @@
+package client
+
+import (
+	"cmp"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/validity"
+	"lockstep/internal/probe"
+)
+
+// feed applies a session's sequence of events: the answers to its requests, the ends of its waits, and the other changes of
+// its grants. They arrive in log order and without a gap, so the session's grants are those of the log at one position.
+// docs/protocol.md has the rules. Guarded by Session.mu.
+type feed struct {
+	session *Session
+	// seen is the position up to which the session's grants and waits are known.
+	seen Position
+	// fetch is set from a gap in the events until the state has arrived.
+	fetch *fetch
+}
+
+// begin is called when the session was bound to a stream, which delivers the events after at.
+func (f *feed) begin(at Position) {
+	s := f.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.cause != nil:
+	case len(s.grants.byLock)+len(s.window.open) > 0 || f.fetch != nil:
+		f.fetchLocked()
+	default: // there were no grants or requests that could have changed meanwhile
+		f.seen = later(f.seen, at)
+		s.catchUpLocked()
+	}
+}
+
+// receive applies a frame with events or with an answer, and reports whether it did. It applies none that arrives before the
+// state, which includes them.
+func (f *feed) receive(frame *lockstepv1.NodeFrame, from *conn) (applied bool) {
+	s := f.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if f.fetch != nil {
+		probe.Reached(probe.ClientSkippedToTheState)
+		return false
+	}
+	for _, e := range frame.GetSessionEvents().GetEvents() {
+		// A node that has stopped leading may be behind this client.
+		if at := position(e.GetPosition()); at.Compare(f.seen) > 0 && s.cause == nil {
+			f.seen = at
+			f.eventLocked(e)
+		}
+	}
+	f.answerLocked(frame, from)
+	s.catchUpLocked()
+	return true
+}
+
+// positionOf returns the position of an answer that reports a change of grants or waits, and nil for other frames. Such an
+// answer only counts at its place among the events.
+func positionOf(f *lockstepv1.NodeFrame) *lockstepv1.Position {
+	return cmp.Or(f.GetGranted().GetPosition(), f.GetReleased().GetPosition(), f.GetQueued().GetPosition(), f.GetCancelled().GetPosition())
+}
+
+// answerLocked applies the answer to the request with the frame's sequence number, if it has one.
+func (f *feed) answerLocked(frame *lockstepv1.NodeFrame, from *conn) {
+	s := f.session
+	// An earlier answer is repeated, or is part of the state. Its grants may have ended since.
+	if at := position(positionOf(frame)); at.Compare(f.seen) >= 0 {
+		f.seen = at
+		if granted := frame.GetGranted(); granted != nil {
+			s.grants.adopt(s, grantInfo(granted.GetGrant()))
+			for _, g := range granted.GetAnd() {
+				s.grants.adopt(s, grantInfo(g))
+			}
+		}
+	}
+	if r := s.window.open[frame.GetSequence()]; r != nil && !r.queued {
+		s.link.discard(&r.call)
+		s.link.observeAnswer(&r.call, from, frame)
+		r.answerLocked(frame)
+	}
+}
+
+// eventLocked applies one event of the session.
+func (f *feed) eventLocked(e *lockstepv1.Event) {
+	s := f.session
+	h, r := s.grants.at(OwnerID(e.GetOwner()), e.GetPath()), s.window.open[e.GetSequence()]
+	switch e.GetKind() { //nolint:exhaustive // answers report the other changes, or the client does not act on them
+	case lockstepv1.EventKind_EVENT_KIND_GRANTED:
+		h = s.grants.adopt(s, eventInfo(e))
+		if !h.holdKnown {
+			h.askForHoldLocked()
+		}
+		r.grantEventLocked(e)
+	case lockstepv1.EventKind_EVENT_KIND_CONVERTED:
+		if h != nil {
+			info := eventInfo(e)
+			info.First = h.info.holding()
+			s.grants.adopt(s, info)
+		}
+		r.grantEventLocked(e)
+	case lockstepv1.EventKind_EVENT_KIND_WAIT_ENDED:
+		r.waitEndedLocked(EndReason(e.GetReason()))
+	case lockstepv1.EventKind_EVENT_KIND_GRANT_ENDED:
+		if h != nil {
+			h.endedLocked(EndReason(e.GetReason()), revoker(e.GetRevoker()))
+		}
+	case lockstepv1.EventKind_EVENT_KIND_REVOKING:
+		if h != nil {
+			h.revoker = revoker(e.GetRevoker())
+			h.revokingLocked(e.GetRevocation())
+		}
+	case lockstepv1.EventKind_EVENT_KIND_SESSION_EXPIRED, lockstepv1.EventKind_EVENT_KIND_SESSION_ENDED,
+		lockstepv1.EventKind_EVENT_KIND_SESSION_GONE:
+		s.endLocked(s.endedErrorLocked())
+	}
+}
+
+// eventInfo returns the grant that an event reports.
+func eventInfo(e *lockstepv1.Event) GrantInfo {
+	return GrantInfo{
+		Path: e.GetPath(), Session: SessionID(e.GetSession()), Owner: OwnerID(e.GetOwner()), Mode: Mode(e.GetMode()),
+		Token: Token(e.GetToken()), Floor: Token(e.GetFloor()), Count: e.GetCount(), Permits: e.GetPermits(), Until: LogTime(e.GetUntilNs()),
+	}
+}
+
+// fetch fetches the state of a session that was bound. The state stands for all events before it.
+type fetch struct{ call }
+
+// fetchLocked fetches the state. An earlier fetch is of no use, because there may be a gap behind its answer.
+func (f *feed) fetchLocked() {
+	s := f.session
+	if f.fetch != nil {
+		s.link.discard(&f.fetch.call)
+	}
+	q := new(fetch)
+	q.handler = q
+	q.session = s
+	q.timed = true
+	q.frame.Body = &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: uint64(s.id)}}
+	f.fetch = q
+	s.link.submit(&q.call)
+}
+
+// overdue implements handler. Without the state nothing becomes valid, so the fetch continues as long as the session lives.
+func (q *fetch) overdue(*call) bool { return false }
+
+// answered implements handler.
+func (q *fetch) answered(_ *call, answer *lockstepv1.NodeFrame, err error) {
+	s := q.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	state := answer.GetSessionState()
+	switch {
+	case s.cause != nil || s.feed.fetch != q:
+	case sessionOver(answer.GetRefusal()):
+		s.endLocked(refused("session", "", answer.GetRefusal()))
+	case state == nil:
+		s.cluster.log.Error("a session's state could not be fetched", "session", s.id, "why", err)
+		s.cluster.mono().AfterFunc(s.cluster.cfg.BackoffMax, q.repeat)
+	case state.GetSession().GetState() == lockstepv1.SessionStateKind_SESSION_STATE_KIND_EXPIRED:
+		s.endLocked(s.endedErrorLocked())
+	default:
+		s.feed.fetch, s.feed.seen = nil, later(s.feed.seen, position(state.GetPosition()))
+		s.feed.adoptGrantsLocked(state, q.first)
+		s.feed.settleRequestsLocked(state, q.via)
+		s.catchUpLocked()
+		s.refreshLocked(s.cluster.now())
+	}
+}
+
+// repeat fetches the state again, unless another fetch has taken the place of this one.
+func (q *fetch) repeat() {
+	s := q.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.cause == nil && s.feed.fetch == q {
+		s.feed.fetchLocked()
+	}
+}
+
+// adoptGrantsLocked replaces the session's grants by those of a state that was requested at the reading asked.
+func (f *feed) adoptGrantsLocked(state *lockstepv1.SessionState, asked validity.Reading) {
+	s := f.session
+	present := make(map[*held]bool, len(state.GetGrants()))
+	for _, hg := range state.GetGrants() {
+		info := grantInfo(hg.GetGrant())
+		if before := s.grants.find(info.Owner, info.Path, info.holding()); before != nil && before.info.Token != info.Token {
+			probe.Reached(probe.ClientFollowedAConversion)
+		}
+		h := s.grants.adopt(s, info)
+		present[h] = true
+		if !h.holdKnown {
+			h.setHold(asked, time.Duration(hg.GetHoldRemainingNs()))
+		}
+		if info.Revocation != 0 && h.revocation == 0 {
+			probe.Reached(probe.ClientFoundARevocation)
+			h.revokingLocked(info.Revocation)
+		}
+	}
+	for _, h := range s.grants.byLock {
+		if !present[h] {
+			h.loseLocked(h.unknown())
+		}
+	}
+}
+
+// settleRequestsLocked gives the requests the answers and the ends of their waits that a state has kept for them.
+func (f *feed) settleRequestsLocked(state *lockstepv1.SessionState, from *conn) {
+	s := f.session
+	for _, answer := range state.GetAnswers() {
+		f.answerLocked(answer, from)
+	}
+	for _, o := range state.GetEnded() {
+		switch r := s.window.open[o.GetSequence()]; {
+		case r == nil:
+		case o.GetToken() == 0:
+			r.waitEndedLocked(EndReason(o.GetReason()))
+		default:
+			probe.Reached(probe.ClientFoundItsGrantByAsking)
+			r.decideLocked(decision{token: Token(o.GetToken())})
+		}
+	}
+}

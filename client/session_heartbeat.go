@@ -1,0 +1,269 @@
+package client
+
+import (
+	"fmt"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/validity"
+	"lockstep/transport"
+)
+
+const (
+	// minHeartbeatBackoff is the first upper bound of the pauses after a heartbeat that was not
+	// acknowledged. The last one is the session's heartbeat interval.
+	minHeartbeatBackoff = 50 * time.Millisecond
+	// bundleSlack determines which other heartbeats are sent in the same frame: those due within
+	// interval/bundleSlack.
+	bundleSlack = 8
+)
+
+// beats is the heartbeat stream of a connection. It is guarded by link.mu, except for the channel's
+// own methods.
+type beats struct {
+	channel *channel
+	lastID  uint64
+	bundles map[uint64]bundle
+}
+
+// bundle is a set of heartbeats that were sent together.
+type bundle struct {
+	// from was read before the bundle was sent. Validity counts from it.
+	from validity.Reading
+	// stamp is the observer's time at from.
+	stamp    time.Duration
+	sessions []*Session
+}
+
+func newBeats() *beats { return &beats{bundles: make(map[uint64]bundle)} }
+
+// oldest returns when the oldest unanswered bundle was sent. owed is false if there is none.
+func (b *beats) oldest() (sent time.Time, owed bool) {
+	for _, u := range b.bundles {
+		if at := u.from.Mono; !owed || at.Before(sent) {
+			sent, owed = at, true
+		}
+	}
+	return sent, owed
+}
+
+// maxHeartbeatsPerTTL limits the heartbeats of a session whose grace period is nearly its whole
+// TTL.
+const maxHeartbeatsPerTTL = 20
+
+// heartbeatInterval returns the time between two heartbeats. A session with a long grace period
+// needs more of them to stay valid from one to the next.
+func heartbeatInterval(ttl, grace time.Duration) time.Duration {
+	return max(min(ttl/heartbeatsPerTTL, (ttl-grace)/2), ttl/maxHeartbeatsPerTTL)
+}
+
+// kickLocked wakes the heartbeat loop early.
+func (c *conn) kickLocked() {
+	select {
+	case c.kick <- struct{}{}:
+	default:
+	}
+}
+
+// beatLoop sends the heartbeats of the connection's sessions when they are due.
+func (c *conn) beatLoop() {
+	mono := c.link.cluster.mono()
+	timer := mono.NewTimer(time.Hour)
+	defer timer.Stop()
+	for {
+		due, next := c.due(mono.Now())
+		for len(due) > 0 {
+			n := min(len(due), maxHeartbeatsPerBundle)
+			if err := c.beat(due[:n]); err != nil {
+				c.close(fmt.Errorf("heartbeats to %s: %w", c.address, err))
+				return
+			}
+			due = due[n:]
+		}
+		if err := c.sendPing(); err != nil {
+			c.close(fmt.Errorf("heartbeats to %s: %w", c.address, err))
+			return
+		}
+		if !next.IsZero() {
+			timer.Reset(max(next.Sub(mono.Now()), 0))
+		}
+		select {
+		case <-timer.Chan():
+		case <-c.kick:
+		case <-c.ctx.Done():
+			return
+		}
+	}
+}
+
+// due returns the sessions whose heartbeat is due, and when the next one is due. next is zero if
+// there is none.
+func (c *conn) due(now time.Time) (due []*Session, next time.Time) {
+	l := c.link
+	wall := l.cluster.deps.Clocks.Wall()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.sessions {
+		if s.bound != c || s.quiet {
+			continue
+		}
+		if !now.Before(s.nextBeat.Add(-s.interval / bundleSlack)) {
+			due = append(due, s)
+			s.nextBeat = now.Add(untilBeat(wall, s.interval))
+		}
+		if next.IsZero() || s.nextBeat.Before(next) {
+			next = s.nextBeat
+		}
+	}
+	return due, next
+}
+
+// beat sends one bundle.
+func (c *conn) beat(sessions []*Session) error {
+	l := c.link
+	heartbeats := make([]*lockstepv1.Heartbeat, len(sessions))
+	for i, s := range sessions {
+		heartbeats[i] = &lockstepv1.Heartbeat{Session: uint64(s.id)}
+	}
+	l.mu.Lock()
+	b := c.beats
+	b.lastID++
+	id := b.lastID
+	delete(b.bundles, b.lastID-maxBundlesInFlight)
+	b.bundles[b.lastID] = bundle{stamp: l.cluster.stamp(), from: l.cluster.now(), sessions: sessions}
+	l.mu.Unlock()
+	return c.sendBeats(id, heartbeats)
+}
+
+// sendBeats sends a request on the heartbeat stream, and first opens the stream if necessary.
+func (c *conn) sendBeats(id uint64, heartbeats []*lockstepv1.Heartbeat) error {
+	if c.beats.channel == nil {
+		channel, err := c.open(transport.PurposeHeartbeat)
+		if err != nil {
+			return err
+		}
+		c.beats.channel = channel
+		c.link.cluster.running.Go(func() { c.close(fmt.Errorf("heartbeats to %s: %w", c.address, c.readBeats(channel))) })
+	}
+	body := &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: &lockstepv1.SendHeartbeats{Heartbeats: heartbeats}}
+	return c.beats.channel.out.TryEnqueueMessage(&lockstepv1.ClientFrame{Id: id, Body: body})
+}
+
+// readBeats handles answers until the stream fails.
+func (c *conn) readBeats(ch *channel) error {
+	w, err := ch.readWelcome()
+	if err != nil {
+		return err
+	}
+	if err := c.link.cluster.noteWelcome(w); err != nil {
+		c.link.mu.Lock()
+		defer c.link.mu.Unlock()
+		c.useful = false // so that the client pauses before it connects again
+		return err
+	}
+	for {
+		reply := new(lockstepv1.NodeFrame)
+		if err := transport.ReadMessage(ch.frames, reply); err != nil {
+			return err
+		}
+		c.handleReply(reply)
+	}
+}
+
+// handleReply handles the answer to one bundle.
+func (c *conn) handleReply(reply *lockstepv1.NodeFrame) {
+	if c.pong(reply.GetId()) {
+		return
+	}
+	l := c.link
+	l.mu.Lock()
+	b, known := c.beats.bundles[reply.GetId()]
+	delete(c.beats.bundles, reply.GetId())
+	c.hearLocked()
+	c.direct = c.direct || reply.GetHeartbeatReply().GetDirect()
+	l.mu.Unlock()
+	if !known {
+		return
+	}
+	if p := reply.GetProblem(); p != nil {
+		if p.GetCode() == lockstepv1.Code_CODE_NOT_BOUND {
+			for _, s := range b.sessions { // the answer does not name the sessions
+				l.rebind(s, c)
+			}
+		}
+		l.retryHeartbeats(c, p, b.sessions...)
+		return
+	}
+	byID := make(map[SessionID]*Session, len(b.sessions))
+	for _, s := range b.sessions {
+		byID[s.id] = s
+	}
+	for _, r := range reply.GetHeartbeatReply().GetResults() {
+		if s := byID[SessionID(r.GetSession())]; s != nil {
+			c.handleResult(s, b, r)
+		}
+	}
+}
+
+// handleResult handles the result of one heartbeat.
+func (c *conn) handleResult(s *Session, b bundle, r *lockstepv1.HeartbeatResult) {
+	l := c.link
+	switch r.GetState() {
+	case lockstepv1.HeartbeatResult_STATE_ALIVE:
+		s.acknowledged(b.from, b.stamp, r)
+		l.mu.Lock()
+		s.beatTries = 0
+		l.mu.Unlock()
+	case lockstepv1.HeartbeatResult_STATE_GONE:
+		s.mu.Lock()
+		why := s.endedErrorLocked()
+		s.mu.Unlock()
+		s.over(why)
+	case lockstepv1.HeartbeatResult_STATE_NOT_BOUND:
+		l.rebind(s, c)
+		l.retryHeartbeats(c, nil, s)
+	case lockstepv1.HeartbeatResult_STATE_UNDECIDED, lockstepv1.HeartbeatResult_STATE_UNSPECIFIED:
+		l.retryHeartbeats(c, nil, s)
+	default:
+		// A result of a later version acknowledges nothing.
+		l.retryHeartbeats(c, nil, s)
+	}
+}
+
+// retryHeartbeats schedules new heartbeats early for sessions whose heartbeats were not acknowledged.
+func (l *link) retryHeartbeats(c *conn, p *lockstepv1.Problem, sessions ...*Session) {
+	l.mu.Lock()
+	now := l.cluster.mono().Now()
+	for _, s := range sessions {
+		soon := max(pause(s.beatTries, min(minHeartbeatBackoff, s.interval), s.interval, l.cluster.rng.draw), time.Duration(p.GetRetryAfterNs()))
+		s.beatTries++
+		if at := now.Add(soon); at.Before(s.nextBeat) {
+			s.nextBeat = at
+		}
+	}
+	c.kickLocked()
+	l.mu.Unlock()
+	l.handleProblem(c, p)
+}
+
+// maxGridInterval is the largest interval of the wall-clock grid to which clients align their heartbeats. Waking up
+// costs a leader more than a heartbeat does, and so does the quorum check. Clients whose clocks agree share both. A
+// wrong clock only loses this saving.
+const maxGridInterval = 250 * time.Millisecond
+
+// untilBeat returns the time from wall to the next heartbeat: interval, or up to interval/bundleSlack less to meet the grid. Each finer
+// grid contains the wider ones.
+func untilBeat(wall time.Time, interval time.Duration) time.Duration {
+	grid := maxGridInterval
+	for grid > interval/bundleSlack {
+		grid /= 2
+	}
+	return wall.Add(interval).Truncate(grid).Sub(wall)
+}
+
+// untilSweep returns the time from wall to the next sweep while the node owes nothing, at most sweepInterval. Sweeps send the pings,
+// so they have a grid, too. It lies between the heartbeats, whose answers have arrived by then.
+func untilSweep(wall time.Time) time.Duration {
+	const offset = sweepInterval / 2
+	return wall.Add(offset).Truncate(sweepInterval).Add(offset).Sub(wall)
+}

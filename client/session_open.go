@@ -1,0 +1,263 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/validity"
+	"lockstep/internal/probe"
+	"lockstep/internal/traffic"
+)
+
+const (
+	// secretBytes is the length of a session's secret.
+	secretBytes = 32
+	// defaultTTL is the TTL if no option sets another.
+	defaultTTL = 10 * time.Second
+)
+
+// opening is the query that opens a session. Nobody keeps a session alive that is opened after the query is overdue.
+type opening struct {
+	*query
+	// opens is the session, which init completes from the response.
+	opens *Session
+}
+
+// NewSession opens a session and keeps it alive until the session is ended or the client is closed. If ctx ends first,
+// the client ends a session that is opened nevertheless in the background. If the RequestTimeout ends first, such a
+// session ends after its TTL. In a federation, call it on the result of [Client.For].
+//
+// Errors:
+//   - [ErrUnavailable]: no leader answered in time. With [ErrOutcomeUnknown], a session may have been opened.
+//   - [ErrUnavailable] with [ReasonLimit]: there are too many sessions.
+//   - [ErrNotPermitted]: the client may not open a session.
+//   - [ErrInvalid]: an option is invalid.
+func (c *Client) NewSession(ctx context.Context, opts ...SessionOption) (*Session, error) {
+	return c.home.NewSession(ctx, opts...)
+}
+
+// NewSession is like [Client.NewSession], but opens the session in this cluster.
+func (c *Cluster) NewSession(ctx context.Context, opts ...SessionOption) (*Session, error) {
+	options := sessionOptions{ttl: defaultTTL}
+	for _, o := range opts {
+		o(&options)
+	}
+	if !options.graceSet {
+		options.grace = options.ttl / 5 * 2
+	}
+	if err := options.check(); err != nil {
+		return nil, err
+	}
+	secret := make([]byte, secretBytes)
+	c.rng.fill(secret)
+	o := c.newOpening(secret)
+	if err := o.opens.link.breaker.refuse(ctx, o.op, "", noLimit); err != nil {
+		return nil, err
+	}
+	opens := &lockstepv1.OpenSession{
+		Secret: secret, TtlNs: int64(options.ttl), GraceNs: int64(options.grace), Label: cmp.Or(options.label, c.cfg.Agent),
+		Host: cmp.Or(options.host, c.cfg.Host), ClientKind: options.kind,
+	}
+	for _, outer := range options.outers {
+		opens.Outers = append(opens.Outers, &lockstepv1.OpenSession_Outer{Session: uint64(outer.Session), Owner: uint64(outer.Owner)})
+	}
+	o.frame.Body = &lockstepv1.ClientFrame_OpenSession{OpenSession: opens}
+	return o.await(ctx)
+}
+
+func (o sessionOptions) check() error {
+	detail := cmp.Or(checkString("the label", o.label), checkString("the host", o.host), checkString("the client kind", o.kind))
+	switch {
+	case detail != "":
+	case o.ttl <= 0:
+		detail = fmt.Sprintf("the TTL must be positive, got %v", o.ttl)
+	case o.grace < validity.MinGrace(o.ttl):
+		detail = fmt.Sprintf("the grace is %v; a TTL of %v needs at least %v to allow for clock drift", o.grace, o.ttl, validity.MinGrace(o.ttl))
+	case o.grace >= o.ttl:
+		detail = fmt.Sprintf("the grace is %v, but must be shorter than the TTL of %v", o.grace, o.ttl)
+	default:
+		return nil
+	}
+	return &Error{Op: "open session", Err: ErrInvalid, Detail: detail}
+}
+
+func (c *Cluster) newOpening(secret []byte) *opening {
+	s := &Session{cluster: c, link: c.leastLoadedLink(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
+	s.feed.session = s
+	s.hooksHandle = traffic.NewSessionHandle(sessionHooks{s})
+	s.ctx, s.cancel = context.WithCancelCause(context.Background())
+	o := &opening{query: newQuery("open session", ""), opens: s}
+	o.handler = o
+	o.timed = true
+	o.changes = true
+	return o
+}
+
+// init completes the session from the service's response.
+func (o *opening) init(f *lockstepv1.NodeFrame) error {
+	opened := f.GetSessionOpened()
+	if opened == nil {
+		return unexpected(o.op, "", f)
+	}
+	s := o.opens
+	s.id = SessionID(opened.GetSession())
+	s.epoch = s.cluster.servingEpoch()
+	s.lifetime.ttl, s.lifetime.grace = time.Duration(opened.GetTtlNs()), time.Duration(opened.GetGraceNs())
+	s.interval = heartbeatInterval(s.lifetime.ttl, s.lifetime.grace)
+	s.feed.seen = position(opened.GetPosition())
+	s.observeAcknowledged(traffic.AcknowledgedOpening, o.stamp, false /* behind */)
+	// The service's deadline counts from the commit, which came after the first sending. The
+	// answer is therefore as good as an acknowledged heartbeat.
+	s.lifetime.span = validity.Since(o.first, validity.SessionLength(s.lifetime.ttl, s.lifetime.grace))
+	s.lifetime.grantSpan = s.lifetime.span
+	s.nextBeat = o.first.Mono.Add(s.interval)
+	s.window = newWindow()
+	return nil
+}
+
+func (o *opening) await(ctx context.Context) (*Session, error) {
+	l := o.opens.link
+	l.mu.Lock()
+	l.opening++
+	l.mu.Unlock()
+	defer func() {
+		l.mu.Lock()
+		l.opening--
+		l.mu.Unlock()
+	}()
+	l.submit(&o.call)
+	select {
+	case r := <-o.done:
+		if r.err != nil {
+			return nil, withOp(o.op, "", r.err)
+		}
+		return o.opens, nil
+	case <-ctx.Done():
+		err := withOp(o.op, "", o.unanswered(cause(ctx)))
+		go o.abandon()
+		return nil, err
+	}
+}
+
+// abandon ends a session whose caller has stopped waiting. A request that cannot have had an
+// effect is dropped.
+func (o *opening) abandon() {
+	l := o.opens.link
+	if l.giveUp(&o.call) {
+		return
+	}
+	select {
+	case r := <-o.done:
+		if r.err == nil {
+			_ = o.opens.End(l.ctx)
+		}
+	case <-l.ctx.Done():
+	}
+}
+
+// answered implements handler.
+func (o *opening) answered(c *call, f *lockstepv1.NodeFrame, err error) {
+	if err == nil && f.GetRefusal() != nil {
+		err = refused("", "", f.GetRefusal())
+	}
+	if err == nil {
+		err = o.init(f)
+	}
+	if err == nil {
+		o.opens.link.register(o.opens, c.via)
+	}
+	o.query.answered(c, f, err)
+}
+
+// register adds a session that is already bound to the connection via.
+func (l *link) register(s *Session, via *conn) {
+	l.mu.Lock()
+	closed := l.closed
+	if !closed {
+		l.sessions[s.id], s.bound = s, via
+		via.kickLocked()
+	}
+	l.mu.Unlock()
+	if closed {
+		s.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed})
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refreshLocked(s.cluster.now())
+}
+
+// binding is the request that binds a session to a connection.
+type binding struct {
+	call
+	of *Session
+	on *conn
+}
+
+// bindLocked binds the session to the link's connection, unless that is already in progress.
+func (l *link) bindLocked(s *Session) {
+	n := l.conn
+	if n == nil || n.pending == nil || s.binding == n || s.bound == n {
+		return
+	}
+	s.binding = n
+	b := &binding{of: s, on: n}
+	b.handler = b
+	b.oneConn = true
+	b.link = l
+	b.frame.Body = &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{
+		Session: uint64(s.id), Secret: s.secret,
+	}}
+	if !l.sendLocked(&b.call) {
+		l.waiting = append(l.waiting, &b.call)
+	}
+}
+
+// rebind binds the session to n again after the node has forgotten it, or has interrupted its events.
+func (l *link) rebind(s *Session, n *conn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s.bound == n {
+		probe.Reached(probe.ClientBoundAnew)
+		s.bound = nil
+	}
+	l.bindLocked(s)
+}
+
+func (b *binding) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
+	s, l := b.of, b.link
+	bound := f.GetSessionBound()
+	l.mu.Lock()
+	current := s.binding == b.on
+	if current {
+		s.binding = nil
+		if bound != nil && l.conn == b.on {
+			s.bound = b.on
+		}
+	}
+	l.mu.Unlock()
+	if !current {
+		return
+	}
+	switch {
+	case bound != nil:
+		s.feed.begin(position(bound.GetPosition()))
+		l.mu.Lock()
+		l.flushLocked(l.cluster.mono().Now())
+		s.nextBeat = time.Time{}
+		b.on.kickLocked()
+		l.mu.Unlock()
+	case f.GetRefusal() != nil:
+		s.over(refused("session", "", f.GetRefusal()))
+	case err != nil:
+		l.cluster.log.Error("a node refuses to bind a session", "session", s.id, "node", b.on.node(), "why", err)
+		b.on.close(err)
+	default:
+		b.on.close(unexpected("bind", "", f))
+	}
+}
+
+func (b *binding) overdue(*call) bool { return false }

@@ -1,0 +1,409 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math/bits"
+	"slices"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/point"
+	"lockstep/internal/probe"
+)
+
+// request is a call that changes something. Its sequence ensures that it takes effect once, however often it is sent. It lives
+// until it is decided or its session is over, whether or not a caller still waits for it.
+type request struct {
+	call
+	header lockstepv1.RequestHeader
+	seen   lockstepv1.Position
+	// op and path are for errors.
+	op, path string
+	decider  decider
+	// withdraws is set if the request is withdrawn when its caller stops waiting. Other requests continue.
+	withdraws bool
+	// ready is closed when the caller can return err. It is nil if there is no caller.
+	ready chan struct{}
+
+	// Guarded by Session.mu.
+
+	// sequence is 0 while the request has none.
+	sequence uint64
+	// queued is set when the request waits in a lock's queue. It has no deadline any more then.
+	queued bool
+	// abandoned is set when the caller no longer wants what it asked for.
+	abandoned bool
+	// decided is set when the decider has the decision, notified when ready is closed.
+	decided, notified bool
+	err               error
+}
+
+// decision is the outcome of a request, whether an answer, an event or the state has reported it.
+type decision struct {
+	// answer is nil after a wait, and with err.
+	answer *lockstepv1.NodeFrame
+	// token is the first token of what was granted or converted, or 0.
+	token Token
+	err   error
+}
+
+// decider is what one kind of request does with its decision.
+type decider interface {
+	// decidedLocked is called once for each time that the request was issued.
+	decidedLocked(d decision)
+}
+
+type deciderFunc func(d decision)
+
+func (f deciderFunc) decidedLocked(d decision) { f(d) }
+
+func (r *request) init(s *Session, op, path string, d decider) {
+	r.session = s
+	r.link = s.link
+	r.handler = r
+	r.op = op
+	r.path = path
+	r.decider = d
+}
+
+// newRequest returns a request without a body. Session.mu is held when decided is called.
+func (s *Session) newRequest(op, path string, decided deciderFunc) *request {
+	r := new(request)
+	r.init(s, op, path, decided)
+	return r
+}
+
+// owner returns the owner of an acquire or a conversion, and 0 for other requests.
+func (r *request) owner() OwnerID {
+	return OwnerID(cmp.Or(r.frame.GetAcquire().GetOwner(), r.frame.GetConvert().GetOwner()))
+}
+
+// asksForLock reports whether the request is an acquire or a conversion.
+func (r *request) asksForLock() bool { return r.owner() != 0 }
+
+// do issues the request, unless the session accepts no more requests, and waits for its outcome.
+func (r *request) do(ctx context.Context) error {
+	s := r.session
+	r.ready = make(chan struct{})
+	r.propagate(ctx)
+	s.mu.Lock()
+	over := s.closedLocked(r.op, r.path)
+	if over == nil {
+		r.issueLocked()
+	}
+	s.mu.Unlock()
+	if over != nil {
+		return over
+	}
+	return r.await(ctx)
+}
+
+// await waits until the outcome is known, or until ctx ends.
+func (r *request) await(ctx context.Context) error {
+	select {
+	case <-r.ready:
+		return r.err
+	case <-ctx.Done():
+	}
+	if r.withdraws {
+		return r.withdraw(cause(ctx))
+	}
+	return &Error{Op: r.op, Path: r.path, Err: ErrOutcomeUnknown, Detail: "the request continues in the background", Cause: cause(ctx)}
+}
+
+// notifyLocked returns err to the caller, if one still waits.
+func (r *request) notifyLocked(err error) {
+	if r.ready != nil && !r.notified {
+		r.notified, r.err = true, err
+		close(r.ready)
+	}
+}
+
+// issueLocked assigns a sequence to the request and submits it. While the window is full, the request waits in the backlog.
+func (r *request) issueLocked() {
+	s := r.session
+	if s.cause != nil {
+		r.failLocked(s.cause)
+		return
+	}
+	sequence, ok := s.window.take()
+	if !ok {
+		if timeout := s.cluster.cfg.RequestTimeout; timeout > 0 {
+			r.deadline = s.cluster.mono().Now().Add(timeout)
+		}
+		probe.Reached(probe.ClientWindowFull)
+		s.window.backlog = append(s.window.backlog, r)
+		return
+	}
+	r.sequence, s.window.open[sequence] = sequence, r
+	seen := point.Point(s.feed.seen)
+	r.seen.Index, r.seen.N = seen.Index(), seen.N()
+	r.header.Session = uint64(s.id)
+	r.header.Sequence, r.header.AcknowledgedThrough = sequence, s.window.acked
+	r.header.SeenThrough = &r.seen
+	s.link.submit(&r.call)
+}
+
+// reissueLocked issues a request again after a pause. It gets a new sequence, because the service has decided the old one.
+func (r *request) reissueLocked(after time.Duration) {
+	s := r.session
+	s.window.finish(r.sequence)
+	r.sequence, r.decided = 0, false
+	s.link.renew(&r.call)
+	s.cluster.mono().AfterFunc(max(after, s.cluster.cfg.BackoffMin), func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		switch over := s.closedLocked(r.op, r.path); {
+		case r.decided:
+		case over != nil && r.asksForLock():
+			r.decideLocked(decision{err: over})
+		default:
+			r.issueLocked()
+		}
+	})
+}
+
+// answered implements handler. It gets failures, and those answers that need no place among the session's events.
+func (r *request) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
+	s := r.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case r.decided:
+	case err != nil:
+		r.failLocked(err)
+	default:
+		r.answerLocked(f)
+	}
+}
+
+// answerLocked handles the service's answer.
+func (r *request) answerLocked(f *lockstepv1.NodeFrame) {
+	if r.abandoned {
+		probe.Reached(probe.ClientAnswerBehindACancellation)
+	}
+	switch {
+	case f.GetQueued() != nil && r.asksForLock():
+		r.queued = true
+		r.session.window.acknowledge(r.sequence)
+	case f.GetRefusal() != nil:
+		r.refusedLocked(f.GetRefusal())
+	default:
+		r.decideLocked(decision{answer: f, token: Token(f.GetGranted().GetGrant().GetToken())})
+	}
+}
+
+func (r *request) refusedLocked(m *lockstepv1.Refusal) {
+	s, refusal := r.session, refused(r.op, r.path, m)
+	switch {
+	case sessionOver(m):
+		r.decideLocked(decision{err: refusal})
+		s.endLocked(refusal)
+	case r.abandoned && r.asksForLock() && refusal.Reason != ReasonNotHeld:
+		r.decideLocked(decision{err: r.withdrawn()})
+	default:
+		r.decideLocked(decision{err: refusal})
+	}
+}
+
+// grantEventLocked handles a grant or a conversion after a wait. The locks of one request are granted in the order of their
+// paths, with consecutive tokens. r is nil if the request has already failed.
+func (r *request) grantEventLocked(e *lockstepv1.Event) {
+	if r == nil {
+		return
+	}
+	if others := r.frame.GetAcquire().GetAnd(); len(others) == 0 || others[len(others)-1].GetPath() == e.GetPath() {
+		r.decideLocked(decision{token: Token(e.GetToken()) - Token(len(others))})
+	}
+}
+
+// woundedDetail explains the error of a wait that was wounded.
+const woundedDetail = "an older owner needs the lock, and takes precedence in this namespace: try again"
+
+// waitEndedLocked handles a wait that ended without a grant. r is nil if the request has already failed.
+func (r *request) waitEndedLocked(reason EndReason) {
+	if r == nil {
+		return
+	}
+	e := &Error{Op: r.op, Path: r.path}
+	switch lockstepv1.EndReason(reason) { //nolint:exhaustive // the others end no wait, or end it with the grant
+	case lockstepv1.EndReason_END_REASON_WAIT_TIMED_OUT:
+		e.Err = ErrTimeout
+	case lockstepv1.EndReason_END_REASON_CANCELLED:
+		e = r.withdrawn()
+	case lockstepv1.EndReason_END_REASON_SESSION_EXPIRED, lockstepv1.EndReason_END_REASON_SESSION_ENDED:
+		e.Err = ErrSessionExpired
+	case lockstepv1.EndReason_END_REASON_DEADLOCK:
+		e.Err, e.Reason = ErrHeld, ReasonDeadlock
+	case lockstepv1.EndReason_END_REASON_WOUNDED:
+		e.Err = ErrHeld
+		e.Reason = ReasonDeadlock
+		e.Detail = woundedDetail
+	case lockstepv1.EndReason_END_REASON_FORBIDDEN:
+		e = forbidden(r.op, r.path)
+	default:
+		e.Err, e.Detail = ErrLost, "the wait ended: "+reason.String()
+	}
+	r.decideLocked(decision{err: e})
+}
+
+// failLocked ends a request without a decision by the service.
+func (r *request) failLocked(err error) {
+	err = cmp.Or(r.session.cause, err)
+	if r.session.cause != nil || errors.Is(err, ErrSessionExpired) {
+		r.decideLocked(decision{err: sessionError(r.op, r.path, err)})
+		return
+	}
+	r.decideLocked(decision{err: withOp(r.op, r.path, err)})
+}
+
+// decideLocked ends the request. Only its first decision counts.
+func (r *request) decideLocked(d decision) {
+	if r.decided {
+		return
+	}
+	r.decided = true
+	r.session.window.finish(r.sequence)
+	if d.err == nil && d.token == 0 && r.asksForLock() {
+		d.err = unexpected(r.op, r.path, d.answer)
+	}
+	r.decider.decidedLocked(d)
+}
+
+// overdue implements handler: the caller gets an error, and the request is withdrawn or continues.
+func (r *request) overdue(*call) bool {
+	r.session.mu.Lock()
+	defer r.session.mu.Unlock()
+	switch {
+	case r.decided || r.queued || r.ready == nil:
+	case r.withdraws:
+		r.giveUpLocked()
+	default:
+		r.notifyLocked(r.pendingError())
+	}
+	return false // withdrawLocked has dropped the call if possible
+}
+
+// pendingError returns the error for a caller that stops waiting after the RequestTimeout while the request continues.
+func (r *request) pendingError() *Error {
+	_, problem := r.outcome()
+	e := unavailable(problem)
+	e.Op = r.op
+	e.Path = r.path
+	e.Detail = "the request continues in the background"
+	e.Cause = joined(ErrOutcomeUnknown, e.Cause)
+	return e
+}
+
+// window assigns the sequences of a session's changing requests and tracks acknowledgements: acked
+// is the largest n such that the answers to all sequences up to n, or to their cancellations, have
+// arrived. Requests that do not fit wait in the backlog.
+type window struct {
+	acked uint64
+	last  uint64
+	// answered has bit i set if the answer to acked+1+i has arrived.
+	answered uint64
+	// spare lists sequences up to last that no node has executed.
+	spare   []uint64
+	backlog []*request
+	// open holds the undecided requests by sequence. A queued request stays here after its answer.
+	open map[uint64]*request
+}
+
+func newWindow() window { return window{open: make(map[uint64]*request)} }
+
+// take returns a sequence for a request. It returns false if that would be maxOutstanding or more
+// after the oldest unanswered one.
+func (w *window) take() (uint64, bool) {
+	if n := len(w.spare); n > 0 {
+		sequence := w.spare[n-1]
+		w.spare = w.spare[:n-1]
+		return sequence, true
+	}
+	if !w.hasCapacity() {
+		return 0, false
+	}
+	w.last++
+	return w.last, true
+}
+
+// hasCapacity reports whether take would return a sequence.
+func (w *window) hasCapacity() bool { return len(w.spare) > 0 || w.last-w.acked < maxOutstanding }
+
+// giveBack returns a sequence that no node has ever executed.
+func (w *window) giveBack(sequence uint64) { w.spare = append(w.spare, sequence) }
+
+// answer records that the answer to a sequence has arrived. Repeated calls have no effect.
+func (w *window) answer(sequence uint64) {
+	if sequence <= w.acked || sequence > w.last {
+		return
+	}
+	w.answered |= 1 << (sequence - w.acked - 1)
+	n := bits.TrailingZeros64(^w.answered)
+	w.acked += uint64(n)
+	w.answered >>= n
+}
+
+// acknowledge records that the answer to a sequence has arrived, and issues the requests that now fit.
+func (w *window) acknowledge(sequence uint64) {
+	w.answer(sequence)
+	w.drainBacklog()
+}
+
+// finish is acknowledge for a request that needs nothing more.
+func (w *window) finish(sequence uint64) {
+	delete(w.open, sequence)
+	w.acknowledge(sequence)
+}
+
+// reuse lets another request have a sequence that no node has ever executed.
+func (w *window) reuse(sequence uint64) {
+	delete(w.open, sequence)
+	w.giveBack(sequence)
+	w.drainBacklog()
+}
+
+func (w *window) drainBacklog() {
+	for len(w.backlog) > 0 && w.hasCapacity() {
+		first := w.backlog[0]
+		w.backlog = w.backlog[1:]
+		first.issueLocked()
+	}
+}
+
+// all returns the requests in the backlog, and then the open ones by sequence.
+func (w *window) all() []*request {
+	all := slices.Clone(w.backlog)
+	for _, sequence := range slices.Sorted(maps.Keys(w.open)) {
+		all = append(all, w.open[sequence])
+	}
+	return all
+}
+
+// asksForLock reports whether an acquire or a conversion is open.
+func (w *window) asksForLock() bool {
+	for _, r := range w.open {
+		if r.asksForLock() {
+			return true
+		}
+	}
+	return false
+}
+
+// drop removes a request from the backlog.
+func (w *window) drop(r *request) {
+	w.backlog = slices.DeleteFunc(w.backlog, func(other *request) bool { return other == r })
+}
+
+// overdue returns the requests in the backlog that are late, each once.
+func (w *window) overdue(now time.Time, rejected error) (late []*request) {
+	for _, r := range w.backlog {
+		if r.isLate(now, rejected) {
+			late = append(late, r)
+		}
+	}
+	return late
+}
