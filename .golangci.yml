@@ -94,7 +94,7 @@ linters:
     generated: strict
     rules:
       # Commands, their libraries and the files of the audit log live at the edge: they read the real clock and print.
-      - path: ^(cmd|e2e|tools|docs/examples|internal/(backups|pki|render|settings)|nodes/disk/auditlog)/
+      - path: ^(cmd|e2e|tools|docs/examples|transport/certs/pki|nodes/audit/auditlog)/
         linters: [forbidigo]
       # "EventQueued: Path, Session, ..." reads better than a sentence in a closed set.
       - linters: [revive]

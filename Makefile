@@ -68,7 +68,7 @@ lint: tidy-check proto-lint $(LINTER) ## run the linters
 
 generate: $(BUF) ## regenerate code after changing a .proto file or an engine command
 	$(BUF) generate
-	$(GO) run ./internal/generate
+	$(GO) run ./tools/generate
 
 clean: ## remove bin/; keeps the cluster data
 	rm -rf $(BIN)

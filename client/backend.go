@@ -10,9 +10,9 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/api/routes"
 	"lockstep/client/internal/backend"
 	"lockstep/client/validity"
-	"lockstep/engine/routes"
 	"lockstep/transport"
 )
 

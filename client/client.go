@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/api/routes"
 	"lockstep/client/internal/backend"
-	"lockstep/engine/routes"
 )
 
 // Client is a connection to the lock service. In a federation, where the paths are sharded across

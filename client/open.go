@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/internal/clientconfig"
 	"lockstep/internal/configfile"
-	"lockstep/internal/locate"
 	"lockstep/transport"
 	"lockstep/transport/certs"
 	"lockstep/transport/choice"
@@ -86,7 +86,7 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 }
 
 // openNetwork returns a network with the certificates, the server name and the transport that were found.
-func (o *openOptions) openNetwork(found *locate.Found) (_ transport.Network, release func(), _ error) {
+func (o *openOptions) openNetwork(found *clientconfig.Found) (_ transport.Network, release func(), _ error) {
 	credentials, err := newCredentials(o.pem, found, system.Clocks(), o.logger)
 	if err != nil {
 		return nil, nil, err
@@ -103,7 +103,7 @@ func (o *openOptions) openNetwork(found *locate.Found) (_ transport.Network, rel
 	}, nil
 }
 
-func (o *openOptions) config(found *locate.Found) Config {
+func (o *openOptions) config(found *clientconfig.Found) Config {
 	cfg := DefaultConfig(found.Endpoints...)
 	cfg.Cluster, cfg.Agent, cfg.Connections = found.Cluster.Value, cmp.Or(o.agent, self()), o.connections
 	cfg.Host = hostname()
@@ -141,19 +141,19 @@ func hostname() string {
 
 // find returns endpoints and certificates from the options, the environment, the configuration files
 // or the data directory.
-func (o *openOptions) find() (*locate.Found, error) {
+func (o *openOptions) find() (*clientconfig.Found, error) {
 	if o.pem != nil && (o.ca != "" || o.cert != "" || o.key != "") {
 		return nil, unusable(nil, "certificates are given as bytes and as files: leave out WithTLS or WithTLSFiles")
 	}
-	found, err := locate.Find(o.request())
+	found, err := clientconfig.Find(o.request())
 	if err != nil {
 		return nil, unusable(err, "")
 	}
 	return found, nil
 }
 
-func (o *openOptions) request() locate.Request {
-	return locate.Request{
+func (o *openOptions) request() clientconfig.Request {
+	return clientconfig.Request{
 		Endpoints: o.endpoints, CA: o.ca, Cert: o.cert, Key: o.key, HasCertificates: o.pem != nil,
 		DataDir: o.dataDir, Cluster: o.cluster, ConfigFile: o.configFile, Transport: o.transport,
 		ServerName: o.serverName, OnlyEndpoints: o.onlyEndpoints,
@@ -161,8 +161,8 @@ func (o *openOptions) request() locate.Request {
 }
 
 // findAgain returns the endpoints of the same cluster as they are configured now, or nil.
-func (o *openOptions) findAgain(before *locate.Found) []string {
-	now, err := locate.Find(o.request())
+func (o *openOptions) findAgain(before *clientconfig.Found) []string {
+	now, err := clientconfig.Find(o.request())
 	if err != nil || now.Cluster.Value != before.Cluster.Value {
 		return nil
 	}
@@ -176,7 +176,7 @@ func unusable(cause error, format string, args ...any) error {
 
 // located adds the origin of the endpoints and certificates to a connection error, unless the
 // caller gave them.
-func located(err error, found *locate.Found) error {
+func located(err error, found *clientconfig.Found) error {
 	var failed *Error
 	from := found.Origins()
 	if !errors.As(err, &failed) || from == "" || errors.Is(err, ErrInvalid) && failed.Reason == "" {
@@ -196,8 +196,8 @@ func located(err error, found *locate.Found) error {
 
 // otherClusters returns the clusters of the configuration files that may belong to the same federation: those with the same authority.
 // The client does without them if it cannot read the files.
-func (o *openOptions) otherClusters(found *locate.Found) (others []ConfiguredCluster) {
-	all, err := locate.Clusters(o.request())
+func (o *openOptions) otherClusters(found *clientconfig.Found) (others []ConfiguredCluster) {
+	all, err := clientconfig.LoadClusters(o.request())
 	if err != nil {
 		return nil
 	}
@@ -247,12 +247,12 @@ type credentials struct {
 
 // newCredentials returns the given certificates, or those in the files that were found. It returns ErrInvalid if they
 // cannot be used.
-func newCredentials(given *locate.PEM, found *locate.Found, clocks clocks.Clocks, logger *slog.Logger) (*credentials, error) {
+func newCredentials(given *clientconfig.PEM, found *clientconfig.Found, clocks clocks.Clocks, logger *slog.Logger) (*credentials, error) {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
 	names, from := certs.Pair{}, "the given bytes"
-	var files locate.Found
+	var files clientconfig.Found
 	if given == nil {
 		files = *found
 		for _, name := range []*string{&files.CA.Value, &files.Cert.Value, &files.Key.Value} {
@@ -287,7 +287,7 @@ func newCredentials(given *locate.PEM, found *locate.Found, clocks clocks.Clocks
 
 // absolute makes a file's name independent of later changes of the working directory.
 func absolute(name string) string {
-	if full, err := filepath.Abs(name); err == nil && name != locate.AsText {
+	if full, err := filepath.Abs(name); err == nil && name != clientconfig.AsText {
 		return full
 	}
 	return name

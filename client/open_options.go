@@ -6,11 +6,11 @@ import (
 	"log/slog"
 	"time"
 
-	"lockstep/internal/locate"
+	"lockstep/internal/clientconfig"
 )
 
 // DefaultDataDir is the default data directory of `lockstepd dev`.
-const DefaultDataDir = locate.DefaultDataDir
+const DefaultDataDir = clientconfig.DefaultDataDir
 
 // Option configures Open.
 type Option func(*openOptions)
@@ -22,7 +22,7 @@ type openOptions struct {
 	nearestReads      bool
 	breakerTimeout    *time.Duration
 	serverName        string
-	pem               *locate.PEM
+	pem               *clientconfig.PEM
 	ca, cert, key     string
 	dataDir           string
 	configFile        string
@@ -67,7 +67,7 @@ func WithServerName(name string) Option { return func(o *openOptions) { o.server
 // WithTLS sets the CA certificate of the cluster, and the certificate and key of this client,
 // all PEM encoded.
 func WithTLS(ca, cert, key []byte) Option {
-	return func(o *openOptions) { o.pem = &locate.PEM{CA: ca, Cert: cert, Key: key} }
+	return func(o *openOptions) { o.pem = &clientconfig.PEM{CA: ca, Cert: cert, Key: key} }
 }
 
 // WithTLSFiles names the PEM files that have the CA certificate of the cluster, and the

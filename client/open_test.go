@@ -18,7 +18,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/internal/backend"
-	"lockstep/internal/locate"
+	"lockstep/internal/clientconfig"
 	"lockstep/nodes"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/raftwire/memstore"
@@ -92,10 +92,10 @@ func nodeAndAuthority(t *testing.T) (dataDir string, authority *certs.Authority)
 // isolated keeps a test from finding the developer's own cluster.
 func isolated(t *testing.T) {
 	t.Helper()
-	for _, name := range []string{locate.EnvEndpoints, locate.EnvCA, locate.EnvCert, locate.EnvKey, locate.EnvData, locate.EnvCluster} {
+	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey, clientconfig.EnvData, clientconfig.EnvCluster} {
 		t.Setenv(name, "")
 	}
-	t.Setenv(locate.EnvConfig, os.DevNull)
+	t.Setenv(clientconfig.EnvConfig, os.DevNull)
 	t.Chdir(t.TempDir())
 }
 
@@ -114,11 +114,11 @@ func TestOpenFindsItsCluster(t *testing.T) {
 			return client.Open(t.Context(), client.WithDataDir(dir))
 		},
 		"data directory by environment": func(t *testing.T) (*client.Client, error) {
-			t.Setenv(locate.EnvData, dir)
+			t.Setenv(clientconfig.EnvData, dir)
 			return client.Open(t.Context())
 		},
 		"nil for no options": func(t *testing.T) (*client.Client, error) {
-			t.Setenv(locate.EnvData, dir)
+			t.Setenv(clientconfig.EnvData, dir)
 			return client.Open(t.Context(), nil)
 		},
 		"data directory by default": func(t *testing.T) (*client.Client, error) {
@@ -128,17 +128,17 @@ func TestOpenFindsItsCluster(t *testing.T) {
 			return client.Open(t.Context())
 		},
 		"everything by environment": func(t *testing.T) (*client.Client, error) {
-			t.Setenv(locate.EnvEndpoints, " , "+endpoint)
-			t.Setenv(locate.EnvCA, file("ca.pem"))
-			t.Setenv(locate.EnvCert, file("client.pem"))
-			t.Setenv(locate.EnvKey, file("client-key.pem"))
+			t.Setenv(clientconfig.EnvEndpoints, " , "+endpoint)
+			t.Setenv(clientconfig.EnvCA, file("ca.pem"))
+			t.Setenv(clientconfig.EnvCert, file("client.pem"))
+			t.Setenv(clientconfig.EnvKey, file("client-key.pem"))
 			return client.Open(t.Context())
 		},
 		"configuration file": func(t *testing.T) (*client.Client, error) {
 			config := filepath.Join(dir, "client", "client.yaml")
 			require.NoError(t, os.WriteFile(config, []byte("clusters:\n  test:\n    endpoints: ['"+strings.TrimSpace(endpoint)+"']\n"+
 				"    ca: ca.pem\n    cert: client.pem\n    key: client-key.pem\n"), 0o600))
-			t.Setenv(locate.EnvConfig, "/no/such/file")
+			t.Setenv(clientconfig.EnvConfig, "/no/such/file")
 			return client.Open(t.Context(), client.WithConfigFile(config))
 		},
 		"files by option": func(t *testing.T) (*client.Client, error) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"lockstep/engine/routes"
+	"lockstep/api/routes"
 )
 
 // SessionOption configures a session.

@@ -20,7 +20,7 @@ func later(a, b Position) Position {
 	return a
 }
 
-// The functions that translate messages are generated from these lines; internal/generate explains them.
+// The functions that translate messages are generated from these lines; tools/generate explains them.
 //
 //lockstep:copy grantInfo(*lockstepv1.Grant) GrantInfo TraceID=TraceId
 //lockstep:copy waiterInfo(*lockstepv1.Waiter) WaiterInfo Cluster=-

@@ -14,11 +14,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/api/routes"
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/client/admin/federation"
 	"lockstep/client/clienttest"
-	"lockstep/client/federation"
-	"lockstep/engine/routes"
 	"lockstep/internal/traffic"
 	"lockstep/nodes/nodestest"
 )

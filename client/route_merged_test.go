@@ -10,7 +10,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/client/federation"
+	"lockstep/client/admin/federation"
 	"lockstep/client/inspect"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/api/routes"
 	"lockstep/client/internal/backend"
-	"lockstep/engine/routes"
 )
 
 // share is one cluster's answer to a read of a prefix.

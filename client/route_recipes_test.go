@@ -12,17 +12,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/routes"
 	"lockstep/client"
+	"lockstep/client/admin/federation"
 	"lockstep/client/barrier"
 	"lockstep/client/cache"
 	"lockstep/client/election"
-	"lockstep/client/federation"
 	"lockstep/client/members"
 	"lockstep/client/once"
 	"lockstep/client/ratelimit"
 	"lockstep/client/rwlock"
 	"lockstep/client/semaphore"
-	"lockstep/engine/routes"
 )
 
 func (f *federated) moveAndRevoke(to string) {

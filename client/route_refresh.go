@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/engine/routes"
+	"lockstep/api/routes"
 )
 
 // A cluster that does not answer cannot redirect anybody. So the client asks others whether its paths or its nodes are elsewhere now.

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine/routes"
+	"lockstep/api/routes"
 )
 
 //lockstep:copy routeTable(*lockstepv1.RouteTable) *routes.Table

@@ -10,12 +10,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/routes"
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/client/admin/federation"
 	"lockstep/client/clienttest"
-	"lockstep/client/federation"
 	"lockstep/client/inspect"
-	"lockstep/engine/routes"
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
 )

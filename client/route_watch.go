@@ -12,7 +12,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine/routes"
+	"lockstep/api/routes"
 )
 
 // watchSource is a watch of one cluster or of several. Its last item has ReasonMoved if the owners of its paths change.

@@ -8,8 +8,8 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/api/routes"
 	"lockstep/client/validity"
-	"lockstep/engine/routes"
 )
 
 // Watch yields the events of the locks at and below prefix, in the order of each namespace, without

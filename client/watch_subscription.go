@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine/routes"
+	"lockstep/api/routes"
 	"lockstep/internal/probe"
 )
 

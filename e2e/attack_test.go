@@ -19,9 +19,9 @@ import (
 
 	"lockstep/client"
 	"lockstep/e2e/harness"
-	"lockstep/internal/locate"
-	"lockstep/internal/pki"
+	"lockstep/internal/clientconfig"
 	"lockstep/transport/certs"
+	"lockstep/transport/certs/pki"
 )
 
 // envAttack is how long each attack of BenchmarkAttacks takes. Without it, a minute.
@@ -126,7 +126,7 @@ func attacker(b *testing.B, c *harness.Cluster, name string, cores float64) *har
 	p := harness.Start(b, harness.Command{Path: self, Env: []string{
 		envRole + "=" + roleAttacker, envPath + "=" + name, "LOCKSTEP_DATA=" + filepath.Join(c.Data, "hostile"),
 		envResource + "=" + strings.Join(addresses, ","), envAdmins + "=" + strings.Join(admins, ","), envRedis + "=" + strings.Join(redis, ","),
-		envTTL + "=" + strconv.FormatFloat(cores, 'f', 3, 64), locate.EnvTransport + "=" + string(attackersTransport()),
+		envTTL + "=" + strconv.FormatFloat(cores, 'f', 3, 64), clientconfig.EnvTransport + "=" + string(attackersTransport()),
 	}})
 	p.Line(b, "attacking")
 	return p

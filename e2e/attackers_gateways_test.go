@@ -20,7 +20,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 
 	"lockstep/e2e/harness"
-	"lockstep/internal/pki"
+	"lockstep/transport/certs/pki"
 )
 
 // gatewayTLS returns the configuration of a client of HTTP or Redis. It shows the certificate in dir, unless dir is empty.

@@ -13,8 +13,8 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/internal/pki"
 	"lockstep/transport"
+	"lockstep/transport/certs/pki"
 )
 
 // These attackers have no business with the cluster. They end, and so fail the benchmark, if they get what they want.

@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"lockstep/internal/pki"
+	"lockstep/transport/certs/pki"
 	"lockstep/transport/tcp"
 )
 

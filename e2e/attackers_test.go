@@ -24,11 +24,11 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/internal/locate"
-	"lockstep/internal/pki"
+	"lockstep/internal/clientconfig"
 	"lockstep/nodes/nodestest"
 	"lockstep/transport"
 	"lockstep/transport/certs"
+	"lockstep/transport/certs/pki"
 	"lockstep/transport/choice"
 	"lockstep/transport/quic"
 	"lockstep/transport/secure"
@@ -173,7 +173,7 @@ func networkOf(dir, cert, key string) (transport.Network, error) {
 
 // attackersTransport returns the transport of the environment, or the one that clients prefer.
 func attackersTransport() transport.Name {
-	return cmp.Or(transport.Name(os.Getenv(locate.EnvTransport)), transport.TCP)
+	return cmp.Or(transport.Name(os.Getenv(clientconfig.EnvTransport)), transport.TCP)
 }
 
 // client returns a client as users have it, with the attacker's certificate.

@@ -14,8 +14,8 @@ import (
 
 	"lockstep/client"
 	"lockstep/e2e/harness"
-	"lockstep/internal/pki"
 	"lockstep/transport/certs"
+	"lockstep/transport/certs/pki"
 )
 
 // leaseScene is a cluster in which lease 1 holds /web/timed for an hour, and lease 2 holds /web/endless.

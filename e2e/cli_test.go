@@ -17,9 +17,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
-	"lockstep/internal/pki"
 	"lockstep/internal/testenv"
 	"lockstep/transport/certs"
+	"lockstep/transport/certs/pki"
 )
 
 // TestCommandLine tests the command line on one cluster. Each subtest uses its own paths.

@@ -15,8 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
-	"lockstep/internal/clientfile"
-	"lockstep/internal/locate"
+	"lockstep/internal/clientconfig"
 )
 
 // clientFiles lets the real commands write files, and then edits copies of one.
@@ -86,16 +85,16 @@ func drawClientSetting(rng *rand.Rand, dir string) (s clientSetting) {
 	s.Dir = oneIn(1, "@/checkout", "@/pki")
 	s.Env = map[string]string{
 		"HOME": oneIn(2, "@/home"), "XDG_CONFIG_HOME": oneIn(4, "@/xdg", "../xdg"),
-		locate.EnvEndpoints: oneIn(4, "e:1", " e:1, ,f:2", "no-port"), locate.EnvData: oneIn(4, "@/other", "../checkout/data", "absent"),
-		locate.EnvCluster: oneIn(4, "orders", "123", "billing"), locate.EnvConfig: oneIn(4, files...),
-		locate.EnvCA: "", locate.EnvCert: "", locate.EnvKey: "",
-		locate.EnvServerName: oneIn(8, "a.example", "b", "no name"), locate.EnvOnlyEndpoints: oneIn(8, "true", "false", "yes"),
+		clientconfig.EnvEndpoints: oneIn(4, "e:1", " e:1, ,f:2", "no-port"), clientconfig.EnvData: oneIn(4, "@/other", "../checkout/data", "absent"),
+		clientconfig.EnvCluster: oneIn(4, "orders", "123", "billing"), clientconfig.EnvConfig: oneIn(4, files...),
+		clientconfig.EnvCA: "", clientconfig.EnvCert: "", clientconfig.EnvKey: "",
+		clientconfig.EnvServerName: oneIn(8, "a.example", "b", "no name"), clientconfig.EnvOnlyEndpoints: oneIn(8, "true", "false", "yes"),
 	}
 	o := &s.Options
 	o.Endpoints, o.Data = strings.Fields(oneIn(5, "o:1 p:2")), oneIn(8, "@/other")
 	o.Cluster, o.Config = oneIn(5, "orders", "billing"), oneIn(5, files...)
 	if rng.IntN(4) == 0 {
-		s.Env[locate.EnvCA], s.Env[locate.EnvCert], s.Env[locate.EnvKey] = three("variable")
+		s.Env[clientconfig.EnvCA], s.Env[clientconfig.EnvCert], s.Env[clientconfig.EnvKey] = three("variable")
 	}
 	if rng.IntN(5) == 0 {
 		o.CA, o.Cert, o.Key = three("option")
@@ -111,15 +110,15 @@ func (s clientSetting) find(t *testing.T) clientFinding {
 		t.Setenv(name, value)
 	}
 	o := s.Options
-	found, err := locate.Find(locate.Request{
+	found, err := clientconfig.Find(clientconfig.Request{
 		Endpoints: o.Endpoints, CA: o.CA, Cert: o.Cert, Key: o.Key, DataDir: o.Data, Cluster: o.Cluster, ConfigFile: o.Config,
 	})
-	if inFile, is := errors.AsType[*clientfile.Error](err); is {
-		return clientFinding{Error: fmt.Sprintf(`^\Q%v: \E`, clientfile.Origin{File: inFile.File, Line: inFile.Line})}
+	if inFile, is := errors.AsType[*clientconfig.Error](err); is {
+		return clientFinding{Error: fmt.Sprintf(`^\Q%v: \E`, clientconfig.Origin{File: inFile.File, Line: inFile.Line})}
 	} else if err != nil {
 		return clientFinding{Error: "."}
 	}
-	full := func(v locate.Value) string {
+	full := func(v clientconfig.Value) string {
 		path, err := filepath.Abs(v.Value)
 		require.NoError(t, err)
 		return path
@@ -144,7 +143,7 @@ func clientsFindWhatGoFinds(t *testing.T, all []installedClient) {
 	for i := range settings {
 		settings[i] = drawClientSetting(rng, dir)
 		if i < len(edited) {
-			settings[i] = clientSetting{Dir: dir, Env: map[string]string{locate.EnvConfig: edited[i]}}
+			settings[i] = clientSetting{Dir: dir, Env: map[string]string{clientconfig.EnvConfig: edited[i]}}
 		}
 	}
 	encoded, err := json.Marshal(settings)

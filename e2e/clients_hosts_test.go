@@ -77,9 +77,9 @@ func clientsCountInTheirHosts(t *testing.T, python, typescript installedClient) 
 func uwsgiProgram(t *testing.T) string {
 	t.Helper()
 	if python := os.Getenv("LOCKSTEP_E2E_PYTHON"); python != "" {
-		return testenv.Program(t, filepath.Join(filepath.Dir(python), "uwsgi"))
+		return testenv.Binary(t, filepath.Join(filepath.Dir(python), "uwsgi"))
 	}
-	return testenv.Program(t, "uwsgi_python3")
+	return testenv.Binary(t, "uwsgi_python3")
 }
 
 // codeAfter returns the rest of the block of code that begins with a text.

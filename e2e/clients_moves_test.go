@@ -14,10 +14,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/routes"
 	"lockstep/client"
-	"lockstep/client/federation"
+	"lockstep/client/admin/federation"
 	"lockstep/e2e/harness"
-	"lockstep/engine/routes"
 )
 
 const roleMover = "mover"

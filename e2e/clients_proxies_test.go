@@ -42,7 +42,7 @@ func startProxy(t *testing.T, c *harness.Cluster, dir, name, config string) stri
 		terms = append(terms, n.Name+".example.com:7411", n.Address)
 	}
 	require.NoError(t, os.WriteFile(dir+"/config", []byte(strings.NewReplacer(terms...).Replace(config)), 0o600))
-	p := harness.Start(t, harness.Command{Path: testenv.Program(t, "/usr/sbin/"+name), Args: args, Dir: dir})
+	p := harness.Start(t, harness.Command{Path: testenv.Binary(t, "/usr/sbin/"+name), Args: args, Dir: dir})
 	t.Cleanup(func() { t.Log(p.Output()) })
 	awaitListener(t, address)
 	return address

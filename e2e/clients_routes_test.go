@@ -11,16 +11,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/client/federation"
+	"lockstep/api/routes"
+	"lockstep/client/admin/federation"
 	"lockstep/e2e/harness"
-	"lockstep/engine/routes"
 	"lockstep/internal/testenv"
 )
 
 func TestClientsInAFederation(t *testing.T) {
 	testenv.Slow(t, "packs and installs the clients, and starts several clusters")
 	for _, program := range []string{"python3", "flit", "node", "npm"} {
-		testenv.Program(t, program)
+		testenv.Binary(t, program)
 	}
 	all := []installedClient{installWheel(t), installTarball(t)}
 	t.Run("routes", func(t *testing.T) {

@@ -28,7 +28,7 @@ type installedClient struct {
 func TestClients(t *testing.T) {
 	testenv.Slow(t, "packs and installs the clients")
 	for _, program := range []string{"python3", "flit", "node", "npm"} {
-		testenv.Program(t, program)
+		testenv.Binary(t, program)
 	}
 	all := []installedClient{installWheel(t), installTarball(t)}
 	t.Run("configuration", func(t *testing.T) { clientsFindWhatGoFinds(t, all) })

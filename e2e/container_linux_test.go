@@ -21,7 +21,7 @@ import (
 // signals that such a process does not handle, and makes it the parent of all orphans.
 func TestFirstProcessOfAContainer(t *testing.T) {
 	t.Parallel()
-	testenv.Program(t, "nsenter")
+	testenv.Binary(t, "nsenter")
 	if out, err := exec.Command("unshare", "--user", "--map-root-user", "--pid", "--fork", "true").CombinedOutput(); err != nil {
 		t.Skipf("needs unshare and user namespaces: %s", out)
 	}

@@ -20,7 +20,7 @@ import (
 // A command starts a daemon, as a deployment restarts a CI runner. The daemon keeps the command's environment, but does not
 // run under its lock: neither may it go on without the lock, nor is it refused as if it waited for itself.
 func daemonsRunUnderNoLock(t *testing.T, c *harness.Cluster) {
-	testenv.Program(t, "setsid")
+	testenv.Binary(t, "setsid")
 	lockstep, dir := harness.Binary(t, "lockstep"), t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
 	read := func(name string) string {
@@ -58,7 +58,7 @@ touch done
 
 // A command ends, and leaves a daemon behind. The next holder looks for it.
 func killsDaemons(t *testing.T, c *harness.Cluster) {
-	testenv.Program(t, "setsid")
+	testenv.Binary(t, "setsid")
 	for command, survives := range map[string]bool{
 		"elect": false, "elect --kill-daemons=false": true, "lock": true, "lock --kill-daemons": false,
 	} {
@@ -195,7 +195,7 @@ func freesAfterALateSuccess(t *testing.T, c *harness.Cluster) {
 func TestDaemonDiesWithTheProcessGroup(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t, "waits for sessions to expire")
-	testenv.Program(t, "setsid")
+	testenv.Binary(t, "setsid")
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	for _, sig := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP} {
 		server := c.CLI(t, "elect", "/server", "--ttl", "4s", "--", "sh", "-c",

@@ -37,7 +37,7 @@ func TestDevelopmentClusterAndEveryCommandOfTheReadme(t *testing.T) {
 	require.NoError(t, err)
 	api := strings.TrimSpace(string(written))
 	t.Run("other sites are refused", func(t *testing.T) {
-		curl := testenv.Program(t, "curl")
+		curl := testenv.Binary(t, "curl")
 		for _, header := range []string{"Host: rebound.example.com", "Origin: https://example.com", "Origin: " + api} {
 			out, _ := exec.Command(curl, "-si", "-H", header, "-H", "Connection: Origin", "-X", "LOCK", "-d", `{"ID":"1"}`, api+"/x").Output()
 			assert.Contains(t, string(out), "Lockstep-Reason: not_permitted", header)
@@ -47,7 +47,7 @@ func TestDevelopmentClusterAndEveryCommandOfTheReadme(t *testing.T) {
 	for i, script := range readmeScripts(t) {
 		t.Run(string(rune('a'+i)), func(t *testing.T) {
 			for _, program := range optionalProgram.FindAllString(script, -1) {
-				testenv.Program(t, program)
+				testenv.Binary(t, program)
 			}
 			shell := exec.Command("sh", "-eux", "-c", strings.ReplaceAll(script, "http://127.0.0.1:7410", api))
 			shell.Dir = workplace(t)
@@ -78,7 +78,7 @@ func TestDevelopmentClusterAndEveryCommandOfTheReadme(t *testing.T) {
 // reply, too, so the output counts.
 func followTheRedisPage(t *testing.T, data, banner string) {
 	t.Helper()
-	testenv.Program(t, "redis-cli")
+	testenv.Binary(t, "redis-cli")
 	if exec.Command("/usr/bin/python3", "-c", "import redis").Run() != nil {
 		t.Skip("needs python3-redis")
 	}

@@ -19,7 +19,7 @@ import (
 	"lockstep/client"
 	"lockstep/docs/snippet"
 	"lockstep/e2e/harness"
-	"lockstep/internal/locate"
+	"lockstep/internal/clientconfig"
 	"lockstep/internal/testenv"
 )
 
@@ -80,7 +80,7 @@ func TestClientPageRuns(t *testing.T) {
 			prints := regexp.MustCompile("^" + e.prints + "$")
 			command := commands[i]
 			// The page names certificates by their file names alone.
-			command.Dir, command.Env = filepath.Join(c.Data, "client"), []string{locate.EnvData + "=" + c.Data}
+			command.Dir, command.Env = filepath.Join(c.Data, "client"), []string{clientconfig.EnvData + "=" + c.Data}
 			var held *client.Grant
 			if e.held != "" {
 				held, err = other.Acquire(t.Context(), e.held)

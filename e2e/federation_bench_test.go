@@ -20,8 +20,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin/federation"
 	"lockstep/e2e/harness"
-	"lockstep/internal/render"
 )
 
 var nodePercent = flag.Int("node-percent", 5, "share of a core for each capped node of BenchmarkFederation, from 2")
@@ -175,7 +175,9 @@ func measurePause(b *testing.B, first *harness.Cluster) {
 	})
 	var pauses []time.Duration
 	for _, to := range slices.Repeat([]string{"b", "a"}, 5) {
-		var moves render.Moves
+		var moves struct {
+			Steps []federation.Step `json:"steps"`
+		}
 		out := first.Must(b, "routes", "move", "/idle", "--to", to, "-o", "json")
 		require.NoError(b, json.NewDecoder(strings.NewReader(out[strings.IndexByte(out, '{'):])).Decode(&moves))
 		pauses = append(pauses, moves.Steps[0].Paused)

@@ -31,7 +31,7 @@ func curlAcquire(address string, args ...string) string {
 
 func TestThePortOfANodeServesHTTPToItsClientsOnly(t *testing.T) {
 	t.Parallel()
-	testenv.Program(t, "curl")
+	testenv.Binary(t, "curl")
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	node := c.WaitLeader(t)
 	foreign, _ := harness.Prepare(t, t.TempDir(), 1)
@@ -69,7 +69,7 @@ func TestTerraformLocksItsState(t *testing.T) { locksItsState(t, "terraform") }
 func locksItsState(t *testing.T, name string) {
 	t.Helper()
 	t.Parallel()
-	program := testenv.Program(t, name)
+	program := testenv.Binary(t, name)
 	c, dir := harness.StartCluster(t, harness.Options{Nodes: 1}), t.TempDir()
 	states := httptest.NewServer(http.NotFoundHandler())
 	defer states.Close()

@@ -119,7 +119,7 @@ func reentrantVariables(t *testing.T, c *harness.Cluster) {
 
 // A daemon takes a lock of its own, and runs a job with --reentrant. The job lives on only if it uses no lock further out.
 func reentrantEnds(t *testing.T, c *harness.Cluster) {
-	testenv.Program(t, "setsid")
+	testenv.Binary(t, "setsid")
 	for uses, want := range map[string]string{"outer": "ended", "own": "lives"} {
 		jobEnds(t, c, strings.NewReplacer("NS", "/ends-"+uses, "USES", uses).Replace(`
 mkfifo begun go said

@@ -16,9 +16,9 @@ import (
 
 	"lockstep/client/admin"
 	"lockstep/e2e/harness"
-	"lockstep/internal/pki"
 	"lockstep/internal/testenv"
 	"lockstep/transport/certs"
+	"lockstep/transport/certs/pki"
 )
 
 // members returns the members that the command line lists.

@@ -50,12 +50,12 @@ func withEachAuthority(t *testing.T, test func(*testing.T, organisation)) {
 	t.Helper()
 	t.Run("root", func(t *testing.T) { test(t, startOrganisation(t, "openssl.sh root")) })
 	t.Run("issuing authority", func(t *testing.T) { test(t, startOrganisation(t, "openssl.sh issuing")) })
-	t.Run("Helm", func(t *testing.T) { test(t, startOrganisation(t, "helm.sh "+testenv.Program(t, "helm"))) })
+	t.Run("Helm", func(t *testing.T) { test(t, startOrganisation(t, "helm.sh "+testenv.Binary(t, "helm"))) })
 }
 
 func startOrganisation(t *testing.T, script string) organisation {
 	t.Helper()
-	testenv.Program(t, "openssl")
+	testenv.Binary(t, "openssl")
 	o := organisation{dir: t.TempDir(), script: script}
 	o.generate(t, "old")
 	o.mount(t, "old", "old")
@@ -233,7 +233,7 @@ func (o organisation) replacesItsAuthority(t *testing.T, clients []installedClie
 
 func clientsIgnoreTheCommonName(t *testing.T, all []installedClient) {
 	t.Helper()
-	testenv.Program(t, "openssl")
+	testenv.Binary(t, "openssl")
 	o := organisation{dir: t.TempDir(), script: "openssl.sh root"}
 	o.generate(t, "old")
 	impostor := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
-	"lockstep/internal/pki"
 	"lockstep/internal/testenv"
+	"lockstep/transport/certs/pki"
 	"lockstep/transport/password"
 )
 
@@ -67,7 +67,7 @@ func TestOperatorManagesPasswords(t *testing.T) {
 
 func TestCurlIsThePrincipalOfItsPassword(t *testing.T) {
 	t.Parallel()
-	curl := testenv.Program(t, "curl")
+	curl := testenv.Binary(t, "curl")
 	c := harness.StartCluster(t, harness.Options{})
 	run, follower := operating(t, c), c.Followers(c.WaitLeader(t))[0]
 	send := func(method string, args ...string) *harness.Process {

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
-	"lockstep/internal/pki"
 	"lockstep/transport/certs"
+	"lockstep/transport/certs/pki"
 )
 
 // reachedByName checks that a name can stand for a node. On most machines, localhost also has an IPv6

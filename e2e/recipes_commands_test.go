@@ -167,7 +167,7 @@ func runFencedUpdate(t *testing.T, p *place, code string) {
 func compareWithFlock(t *testing.T, p *place, page string) {
 	rows := regexp.MustCompile("(?m)^\\| `(flock .*)` \\| `(lockstep .*)` \\|$").FindAllStringSubmatch(page, -1)
 	require.Len(t, rows, 7)
-	testenv.Program(t, "flock")
+	testenv.Binary(t, "flock")
 	run := func(command string) (int, string) {
 		s := p.start(t, []string{"PATH=" + p.dir + ":/usr/bin:/bin"}, "/bin/sh", "-c", p.here(command))
 		return s.Wait(t), s.Output()

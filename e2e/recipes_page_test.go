@@ -19,7 +19,7 @@ import (
 	"lockstep/client/ratelimit"
 	"lockstep/docs/snippet"
 	"lockstep/e2e/harness"
-	"lockstep/internal/locate"
+	"lockstep/internal/clientconfig"
 	"lockstep/internal/testenv"
 )
 
@@ -61,7 +61,7 @@ func TestRecipesInGo(t *testing.T) {
 	}
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	for i, command := range buildExamples(t, blocks) {
-		command.Env = []string{locate.EnvData + "=" + c.Data}
+		command.Env = []string{clientconfig.EnvData + "=" + c.Data}
 		p := harness.Start(t, command)
 		p.Line(t, uses[i].prints)
 		if uses[i].endless {
@@ -74,7 +74,7 @@ func TestRecipesInGo(t *testing.T) {
 func TestRecipesInTheShell(t *testing.T) {
 	testenv.Slow(t, "follows a whole page of the documentation")
 	t.Parallel()
-	testenv.Program(t, "openssl")
+	testenv.Binary(t, "openssl")
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	p := newPlace(t, c)
 	for _, name := range []string{"worker", "rebalance", "scheduler"} {
@@ -107,7 +107,7 @@ func TestRecipesInTheShell(t *testing.T) {
 
 func TestCurlAndGoShareARate(t *testing.T) {
 	t.Parallel()
-	testenv.Program(t, "curl")
+	testenv.Binary(t, "curl")
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	call := strings.Replace(blocksOfUse(t, "Rate limiting", "sh")[0], "http://127.0.0.1:7410",
 		"--cacert ca.pem --cert client.pem --key client-key.pem https://"+c.Nodes[0].Address, 1)

@@ -21,7 +21,7 @@ func TestMovingFromRedis(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t, "follows two pages of the documentation")
 	for _, program := range []string{"/usr/sbin/haproxy", "redis-cli", "ip", "unshare"} {
-		testenv.Program(t, program)
+		testenv.Binary(t, program)
 	}
 	if os.Geteuid() != 0 || exec.Command("unshare", "--net", "/usr/bin/python3", "-c", "import redis").Run() != nil {
 		t.Skip("needs root, network namespaces and python3-redis")
@@ -32,7 +32,7 @@ func TestMovingFromRedis(t *testing.T) {
 	root, err := filepath.Abs("..")
 	require.NoError(t, err)
 	shell := harness.Start(t, harness.Command{
-		Path: testenv.Program(t, "unshare"), Dir: dir,
+		Path: testenv.Binary(t, "unshare"), Dir: dir,
 		Args: []string{"--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", root + "/e2e/testdata/redis_move.sh", root},
 		Env:  []string{"PATH=" + filepath.Dir(harness.Binary(t, "lockstep")) + ":/usr/sbin:" + os.Getenv("PATH")},
 	})

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
-	"lockstep/internal/pki"
 	"lockstep/transport/certs"
+	"lockstep/transport/certs/pki"
 )
 
 // An operator loads a file of rules that is older than a revocation. The stolen key must not work again unless

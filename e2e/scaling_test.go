@@ -26,7 +26,7 @@ func TestScalingPage(t *testing.T) {
 		script += block[1]
 	}
 	shell := harness.Start(t, harness.Command{
-		Path: testenv.Program(t, "bash"), Args: []string{"-exc", strings.ReplaceAll(script, tourPorts, freePorts(t))}, Dir: t.TempDir(),
+		Path: testenv.Binary(t, "bash"), Args: []string{"-exc", strings.ReplaceAll(script, tourPorts, freePorts(t))}, Dir: t.TempDir(),
 		Env: []string{"PATH=" + filepath.Dir(harness.Binary(t, "lockstep")) + string(os.PathListSeparator) + os.Getenv("PATH")},
 	})
 	code := shell.Wait(t)

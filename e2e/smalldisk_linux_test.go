@@ -32,7 +32,7 @@ func smallDisk(t *testing.T, n *harness.Node, dir string) (reach string) {
 // the returned command see it. Where the system allows user namespaces, any user may mount in a new one.
 func ownMounts(t *testing.T, mount, path string) (enter []string) {
 	t.Helper()
-	unshare := testenv.Program(t, "unshare")
+	unshare := testenv.Binary(t, "unshare")
 	// A separate process keeps the namespace alive while nodes restart.
 	holder := harness.Start(t, harness.Command{Path: unshare, Args: []string{
 		"--user", "--map-root-user", "--mount", "sh", "-c", mount + " && echo mounted && exec sleep 600", "sh", path,

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
-	"lockstep/internal/render"
+	"lockstep/client/admin"
 	"lockstep/internal/testenv"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/nodestest"
@@ -162,7 +162,7 @@ func (c splitCluster) awaitReport(t *testing.T, kind, sentence string) {
 	code, out := c.Run(t, "status", "--endpoints", c.healthy.Address, "-o", "json")
 	require.Equal(t, 70, code, out)
 	var document struct {
-		SplitBrain []render.SplitBrain `json:"split_brain"`
+		SplitBrain []admin.SplitBrain `json:"split_brain"`
 	}
 	require.NoError(t, json.Unmarshal([]byte(out), &document))
 	require.NotEmpty(t, document.SplitBrain, out)

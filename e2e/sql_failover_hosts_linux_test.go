@@ -24,7 +24,7 @@ import (
 	"lockstep/chaos/process/relay"
 	"lockstep/client"
 	"lockstep/e2e/harness"
-	"lockstep/internal/locate"
+	"lockstep/internal/clientconfig"
 )
 
 // shellBreakpoint is read by bash before the script. It holds the script before the command that the file "break" names, until the
@@ -93,7 +93,7 @@ func startDBPair(t *testing.T, c *harness.Cluster, edits ...string) *dbPair {
 			"PGDATA=" + h.dir + "data", "PGHOST=127.0.0.1", "PGPORT=" + port(h.address), "PGUSER=postgres",
 			"LOCK=" + p.lock, "TTL=10s", "NAME=" + h.name, "PEER=" + peer.name,
 			"PEER_CONNINFO=host=127.0.0.1 port=" + port(p.link(t, peer.address, h, peer)),
-			locate.EnvData + "=" + dir, locate.EnvEndpoints + "=" + strings.Join(endpoints, ","), locate.EnvOnlyEndpoints + "=true",
+			clientconfig.EnvData + "=" + dir, clientconfig.EnvEndpoints + "=" + strings.Join(endpoints, ","), clientconfig.EnvOnlyEndpoints + "=true",
 		}}
 		var err error
 		h.db, err = sql.Open("postgres", "postgres://postgres@"+h.address+"/postgres?sslmode=disable&connect_timeout=5")

@@ -24,7 +24,7 @@ var (
 func TestDatabaseFailoverExample(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t, "starts a database server")
-	testenv.Program(t, "bash")
+	testenv.Binary(t, "bash")
 	postgreSQLPlace(t) // skips without PostgreSQL
 	c := harness.StartCluster(t, harness.Options{})
 	var cases sync.WaitGroup // they mostly wait

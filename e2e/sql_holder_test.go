@@ -30,8 +30,8 @@ curl -so /dev/null "$API/Release" -d "$secret"
 
 // refusesAStoppedHolder stops a holder until another has taken the lock and written.
 func (s *sqlServer) refusesAStoppedHolder(t *testing.T) {
-	testenv.Program(t, "curl")
-	testenv.Program(t, "jq")
+	testenv.Binary(t, "curl")
+	testenv.Binary(t, "jq")
 	_, address := devForLanguages(t)
 	writeLate := func(verb string) *harness.Process {
 		start := func(state, file string) *harness.Process {

@@ -15,7 +15,7 @@ import (
 
 	"lockstep/chaos/process/relay"
 	"lockstep/e2e/harness"
-	"lockstep/internal/locate"
+	"lockstep/internal/clientconfig"
 	"lockstep/internal/testenv"
 )
 
@@ -86,7 +86,7 @@ type cachedRow struct {
 func (r *cachedRow) start(t *testing.T, b *sqlBreakpoint, args ...string) *harness.Process {
 	t.Helper()
 	return harness.Start(t, harness.Command{Path: r.program, Args: args, Env: []string{
-		locate.EnvData + "=" + r.cluster.Data, locate.EnvTransport + "=" + r.transport,
+		clientconfig.EnvData + "=" + r.cluster.Data, clientconfig.EnvTransport + "=" + r.transport,
 		"DATABASE_URL=" + b.url(t, r.sqlSchema), "LOCK=/" + r.name,
 	}})
 }

@@ -47,14 +47,14 @@ type sqlServer struct {
 func postgreSQLPlace(t *testing.T) (bin, dir string, as []string) {
 	t.Helper()
 	debian, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
-	initdb, err := filepath.EvalSymlinks(testenv.Program(t, "initdb", debian...)) // the other programs are beside the real file
+	initdb, err := filepath.EvalSymlinks(testenv.Binary(t, "initdb", debian...)) // the other programs are beside the real file
 	require.NoError(t, err)
 	dir = sqlDirectory(t)
 	if os.Geteuid() == 0 { // PostgreSQL refuses to run as root
 		const nobody = 65534
 		require.NoError(t, os.Chown(dir, nobody, nobody))
 		id := strconv.Itoa(nobody)
-		as = []string{testenv.Program(t, "setpriv"), "--reuid", id, "--regid", id, "--clear-groups", "--pdeathsig", "keep"}
+		as = []string{testenv.Binary(t, "setpriv"), "--reuid", id, "--regid", id, "--clear-groups", "--pdeathsig", "keep"}
 	}
 	return filepath.Dir(initdb), dir, as
 }
@@ -92,7 +92,7 @@ func startPostgreSQL(t *testing.T) *sqlServer {
 // startMySQL starts MySQL or MariaDB, whichever comes first in PATH. The server ends with the test.
 func startMySQL(t *testing.T) *sqlServer {
 	t.Helper()
-	server, dir := testenv.Program(t, "mysqld", "mariadbd", "/usr/sbin/mariadbd"), sqlDirectory(t)
+	server, dir := testenv.Binary(t, "mysqld", "mariadbd", "/usr/sbin/mariadbd"), sqlDirectory(t)
 	options := []string{"--no-defaults", "--datadir=" + dir + "/data", "--innodb-flush-log-at-trx-commit=0"}
 	if os.Geteuid() == 0 {
 		options = append(options, "--user=root")
@@ -101,7 +101,7 @@ func startMySQL(t *testing.T) *sqlServer {
 	t.Log(version)
 	if strings.Contains(version, "MariaDB") {
 		options = append(options, "--innodb-log-file-size=4M", "--debug-no-sync")
-		install := append([]string{testenv.Program(t, "mariadb-install-db")}, options...)
+		install := append([]string{testenv.Binary(t, "mariadb-install-db")}, options...)
 		succeedIn(t, dir, append(install, "--auth-root-authentication-method=normal", "--skip-test-db", "--force")...)
 	} else {
 		options = append(options, "--mysqlx=off")
@@ -114,7 +114,7 @@ func startMySQL(t *testing.T) *sqlServer {
 	s := &sqlServer{
 		// Without a strict sql_mode, the server cuts and converts arguments silently.
 		DB:    connectSQL(t, p, "mysql", "root@unix("+socket+")/shop?sql_mode=''"),
-		shell: []string{testenv.Program(t, "mysql", "mariadb"), "--no-defaults", "--user=root", "--socket=" + socket, "shop"},
+		shell: []string{testenv.Binary(t, "mysql", "mariadb"), "--no-defaults", "--user=root", "--socket=" + socket, "shop"},
 		file:  "mysql.sql", verb: "CALL", parameters: "?, ?, ?",
 		waiting: "SELECT count FROM information_schema.innodb_metrics WHERE name = 'lock_row_lock_current_waits'",
 	}

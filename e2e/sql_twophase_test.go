@@ -13,7 +13,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/e2e/harness"
-	"lockstep/internal/locate"
+	"lockstep/internal/clientconfig"
 	"lockstep/internal/testenv"
 )
 
@@ -179,7 +179,7 @@ func (w bankWorld) newBank(t *testing.T) testBank {
 func (k testBank) start(t *testing.T, b *sqlBreakpoint, args ...string) *harness.Process {
 	t.Helper()
 	return harness.Start(t, harness.Command{Path: k.world.program, Args: args, Env: []string{
-		locate.EnvData + "=" + k.world.cluster.Data, "BANK=" + k.prefix, "FROM_URL=" + b.url(t, k.from), "TO_URL=" + b.url(t, k.to),
+		clientconfig.EnvData + "=" + k.world.cluster.Data, "BANK=" + k.prefix, "FROM_URL=" + b.url(t, k.from), "TO_URL=" + b.url(t, k.to),
 	}})
 }
 

@@ -14,7 +14,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/e2e/harness"
-	"lockstep/internal/locate"
+	"lockstep/internal/clientconfig"
 	"lockstep/internal/testenv"
 )
 
@@ -91,7 +91,7 @@ type orderFlow struct {
 func (f *orderFlow) start(t *testing.T, b *sqlBreakpoint) *harness.Process {
 	t.Helper()
 	return harness.Start(t, harness.Command{Path: f.program, Args: []string{f.name}, Env: []string{
-		locate.EnvData + "=" + f.cluster.Data, "DATABASE_URL=" + b.url(t, f.sqlSchema), "PAYMENTS_URL=" + f.payments.URL,
+		clientconfig.EnvData + "=" + f.cluster.Data, "DATABASE_URL=" + b.url(t, f.sqlSchema), "PAYMENTS_URL=" + f.payments.URL,
 	}})
 }
 

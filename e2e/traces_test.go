@@ -134,7 +134,7 @@ func (c tracedCluster) inAShell(t *testing.T, at *harness.Node, path string) fun
 
 func (c tracedCluster) curl(t *testing.T, at *harness.Node, method, traceparent, body string) *harness.Process {
 	t.Helper()
-	return harness.Start(t, harness.Command{Path: testenv.Program(t, "curl"), Dir: filepath.Join(c.Data, "client"), Args: []string{
+	return harness.Start(t, harness.Command{Path: testenv.Binary(t, "curl"), Dir: filepath.Join(c.Data, "client"), Args: []string{
 		"-fsS", "--cacert", "ca.pem", "--cert", "client.pem", "--key", "client-key.pem", "-H", "traceparent: " + traceparent,
 		"-d", body, "https://" + at.Address + "/lockstep.v1.LeaseService/" + method,
 	}})
@@ -173,10 +173,10 @@ func TestContendedAcquireIsOneTrace(t *testing.T) {
 
 func (c tracedCluster) testPython(t *testing.T) {
 	testenv.Slow(t, "packs and installs the client")
-	testenv.Program(t, "flit")
+	testenv.Binary(t, "flit")
 	l := installWheel(t)
 	clientScript(t, l.dir, fmt.Sprintf(`cp "$root"/e2e/testdata/traces/*.py .; LOCKSTEP_DATA=%q %q -S untraced.py`, c.Data, l.interpreter))
-	python := testenv.Program(t, cmp.Or(os.Getenv("LOCKSTEP_E2E_OTEL_PYTHON"), l.interpreter), l.interpreter)
+	python := testenv.Binary(t, cmp.Or(os.Getenv("LOCKSTEP_E2E_OTEL_PYTHON"), l.interpreter), l.interpreter)
 	if exec.Command(python, "-c", "import opentelemetry.exporter.otlp.proto.http").Run() != nil {
 		t.Skip("needs the OpenTelemetry SDK for Python")
 	}
@@ -187,9 +187,9 @@ func (c tracedCluster) testPython(t *testing.T) {
 
 func (c tracedCluster) testTypeScript(t *testing.T) {
 	testenv.Slow(t, "packs and installs the client")
-	testenv.Program(t, "npm")
+	testenv.Binary(t, "npm")
 	l, dir := installTarball(t), t.TempDir()
-	node := testenv.Program(t, l.interpreter)
+	node := testenv.Binary(t, l.interpreter)
 	clientScript(t, l.dir, fmt.Sprintf(`cp "$root"/e2e/testdata/traces/untraced.mjs .; LOCKSTEP_DATA=%q %q untraced.mjs`, c.Data, node))
 	clientScript(t, dir, `cp "$root"/e2e/testdata/traces/*.{json,mjs} .; npm ci --prefer-offline --ignore-scripts --no-audit --no-fund
 		cp -R '`+l.dir+`'/node_modules/lockstep-client node_modules

@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/routes"
 	"lockstep/engine/mode"
 	"lockstep/engine/rights"
-	"lockstep/engine/routes"
 )
 
 // everyCommand returns one command of each kind, with every field set.

@@ -1,6 +1,6 @@
 package engine
 
-import "lockstep/engine/routes"
+import "lockstep/api/routes"
 
 // Lengths of the shortest encodings.
 const (

@@ -5,9 +5,9 @@ import (
 	"iter"
 	"slices"
 
+	"lockstep/api/routes"
 	"lockstep/engine/fingerprint"
 	"lockstep/engine/rights"
-	"lockstep/engine/routes"
 )
 
 const (

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/api/routes"
 	"lockstep/engine/logtime"
 	"lockstep/engine/rights"
-	"lockstep/engine/routes"
 )
 
 // MaxDrain bounds how long a drain lasts unless its mover repeats it.

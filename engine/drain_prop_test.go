@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"lockstep/api/lockpath"
-	"lockstep/engine/routes"
+	"lockstep/api/routes"
 )
 
 // routesOne draws a command of a federation. It gives away busy ranges, too, because a log may contain anything.

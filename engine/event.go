@@ -1,7 +1,7 @@
 package engine
 
 import (
-	"lockstep/engine/routes"
+	"lockstep/api/routes"
 )
 
 // EventKind numbers the kinds of events as lockstep.v1.EventKind does. The comment of each kind

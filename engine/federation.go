@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"lockstep/api/lockpath"
+	"lockstep/api/routes"
 	"lockstep/engine/rights"
-	"lockstep/engine/routes"
 )
 
 // A cluster of a federation serves only the paths that its table routes to it. tla/Move.tla specifies how the table changes.

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/internal/fixture"
+	"lockstep/internal/testenv"
 )
 
 // recordedLog is the log of one scenario, as a released version encoded it.
@@ -28,7 +28,7 @@ type recordedEntry struct {
 // Replicas of two versions apply the same log during an upgrade, so each entry must lead both to the same state.
 // If this test fails, keep the fixture, and let the new behaviour begin at a new ClusterVersion.
 func TestLogsOfEveryRelease(t *testing.T) {
-	fixture.Each(t, "logs", recordLogs, func(t *testing.T, logs []recordedLog) {
+	testenv.EachFixture(t, "logs", recordLogs, func(t *testing.T, logs []recordedLog) {
 		for _, log := range logs {
 			t.Run(log.Scenario, log.replay)
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/engine/routes"
+	"lockstep/api/routes"
 )
 
 // routes parses the commands of a federation. The scenario's own cluster is called "here".

@@ -3,8 +3,8 @@ package engine
 import (
 	"slices"
 
+	"lockstep/api/routes"
 	"lockstep/engine/rights"
-	"lockstep/engine/routes"
 )
 
 // RequireRoutes gives an empty, unconfirmed table to a cluster that has none. It follows BecomeLeader if the leader is configured

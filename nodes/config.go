@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"lockstep/api/routes"
 	"lockstep/engine"
-	"lockstep/engine/routes"
 	"lockstep/nodes/group/detector"
 	"lockstep/nodes/group/propose"
 	"lockstep/nodes/group/quorum"

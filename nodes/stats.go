@@ -4,8 +4,8 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/api/routes"
 	"lockstep/engine"
-	"lockstep/engine/routes"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/group/watch"

@@ -19,7 +19,7 @@ builds:
       # The profile comes from Linux. For macOS, the compiler skips the debugging information that the linker would drop.
       - '{{ if eq .Os "linux" }}-pgo=cmd/lockstepd/release.pgo{{ else }}-gcflags=all=-dwarf=false{{ end }}'
     mod_timestamp: "{{ .CommitTimestamp }}"
-    ldflags: ["-s -w -X lockstep/internal/version.version={{ .Version }}"]
+    ldflags: ["-s -w -X lockstep/cmd/internal/version.version={{ .Version }}"]
   - <<: *program
     id: lockstep
     binary: lockstep

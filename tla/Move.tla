@@ -27,7 +27,7 @@
 (* that is divided. The set of clusters is fixed. Clients, retries and     *)
 (* watches are not modelled, nor are the grants that a restore loses.      *)
 (*                                                                         *)
-(* STANDS FOR. Packages engine/routes and client/federation, and the       *)
+(* STANDS FOR. Packages api/routes and client/admin/federation, and the       *)
 (* engine's commands for them. The engine refuses a rival's drain until    *)
 (* the first one has lapsed.                                               *)
 (***************************************************************************)

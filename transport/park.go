@@ -3,7 +3,7 @@ package transport
 // Parker is a Stream or a Conn on which one can wait without a goroutine. A transport need not offer this.
 //
 // It saves the stacks of idle clients in nodes/peers, and gets no further users: block in a goroutine instead. A test in
-// internal/repotest lists the users.
+// tools/repotest lists the users.
 type Parker interface {
 	// Park reports whether Read of a Stream without a read deadline, or AcceptStream of a Conn, would block. If so, it calls ready
 	// once when that has changed, possibly before Park returns. Nobody may read, accept or park until then. ready must not block,

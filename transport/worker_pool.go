@@ -12,7 +12,7 @@ const maxIdleWorkers = 16
 // goroutine of its own while it is idle. Few goroutines run a burst of short tasks. A task may also block forever: while tasks
 // wait, one more goroutine is always on its way.
 //
-// It is a scheduler of our own, and gets no further users: use the go statement. A test in internal/repotest lists the users.
+// It is a scheduler of our own, and gets no further users: use the go statement. A test in tools/repotest lists the users.
 //
 // The zero WorkerPool is ready for use. The caller must close it. All methods may be called from any goroutine.
 type WorkerPool struct {

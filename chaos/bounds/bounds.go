@@ -46,7 +46,7 @@ var All = [...]Bound{
 	{Package: "gateway/redis", Name: "windowSize", Min: 1, Max: 2},
 	{Package: "gateway/redis", Name: "maxConnsPerLink", Min: 1, Max: 2},
 	{Package: "gateway/redis", Name: "maxBatch", Min: 1, Max: 3, Files: "conn.go"},
-	{Package: "nodes/attempts", Name: "maxPaths", Min: 1, Max: 3, Type: "int64"},
+	{Package: "nodes/inspect/attempts", Name: "maxPaths", Min: 1, Max: 3, Type: "int64"},
 	{Package: "nodes/audit", Name: "chunkItems", Min: 1, Max: 4},
 	{Package: "nodes/group/expiry", Name: "silencesPerSecond", Min: 1, Max: 8},
 	{Package: "nodes/group/raftwire", Name: "chunkSize", Min: 32, Max: 1024},

@@ -11,7 +11,6 @@ import (
 	"lockstep/chaos/fault"
 	"lockstep/internal/launch"
 	"lockstep/internal/probe"
-	"lockstep/internal/procgroup"
 	"lockstep/linearizability/history"
 )
 
@@ -47,7 +46,7 @@ func (n *node) start() error {
 	// Each process has its own file, because a killed process may leave half a line.
 	applied := w.path("applied", n.name+"."+strconv.Itoa(n.incarnation))
 	w.applied = append(w.applied, appliedBy{n.name, applied})
-	return n.run(procgroup.Program{
+	return n.run(launch.Command{
 		Path: w.cfg.Lockstepd, Args: w.serveArgs(n), Line: func([]byte) {},
 		Env: []string{appliedVariable + "=" + applied, probe.Variable + "=" + strings.Join(w.cfg.Mutants, ",")},
 	}, n.ended)

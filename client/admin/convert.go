@@ -8,7 +8,7 @@ import (
 	"lockstep/internal/point"
 )
 
-// The functions that translate messages are generated from these lines; internal/generate explains them.
+// The functions that translate messages are generated from these lines; tools/generate explains them.
 //
 //lockstep:copy member(*lockstepv1.Member) client.Member
 //lockstep:copy deadlock(*lockstepv1.Deadlock) Deadlock

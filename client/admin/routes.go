@@ -5,9 +5,9 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/api/routes"
 	"lockstep/client"
 	"lockstep/client/internal/backend"
-	"lockstep/engine/routes"
 )
 
 // These are the single steps of package federation, which knows their order. Each goes to the client's own cluster. Besides the

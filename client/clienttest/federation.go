@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/client/federation"
-	"lockstep/engine/routes"
+	"lockstep/api/routes"
+	"lockstep/client/admin/federation"
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
 )

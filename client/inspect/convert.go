@@ -7,7 +7,7 @@ import (
 	"lockstep/internal/point"
 )
 
-// The functions that translate messages are generated from these lines; internal/generate explains them.
+// The functions that translate messages are generated from these lines; tools/generate explains them.
 //
 //lockstep:copy grantInfo(*lockstepv1.Grant) client.GrantInfo TraceID=TraceId
 //lockstep:copy waiterInfo(*lockstepv1.Waiter) client.WaiterInfo Cluster=-

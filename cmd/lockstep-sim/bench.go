@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/chaos/plan"
-	"lockstep/internal/render"
+	"lockstep/cmd/internal/render"
 	"lockstep/linearizability/history"
 	"lockstep/sim/judge"
 	"lockstep/sim/swarm"

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/chaos/plan"
-	"lockstep/internal/render"
+	"lockstep/cmd/internal/render"
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/oracle"
 	"lockstep/sim/judge"

@@ -8,7 +8,7 @@ import (
 	"io/fs"
 
 	"lockstep/chaos/plan"
-	"lockstep/internal/suggest"
+	"lockstep/cmd/internal/cmdline"
 	"lockstep/linearizability/history"
 	"lockstep/sim/judge"
 	"lockstep/sim/regression"
@@ -25,7 +25,7 @@ const (
 
 // usage reports a wrong command line. The message begins with the command.
 func usage(format string, args ...any) error {
-	return suggest.UsageError{Err: fmt.Errorf(format, args...)}
+	return cmdline.UsageError{Err: fmt.Errorf(format, args...)}
 }
 
 // verdictError ends the program with the exit code of a verdict that was already printed.
@@ -48,7 +48,7 @@ var errCheckFailed = errors.New("check failed")
 // report prints the error, unless it was already printed, and returns the exit code.
 func report(w io.Writer, err error) int {
 	var verdict verdictError
-	var wrong suggest.UsageError
+	var wrong cmdline.UsageError
 	var damage *history.DamageError
 	switch {
 	case err == nil:

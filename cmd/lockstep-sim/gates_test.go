@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/chaos/plan"
-	"lockstep/internal/render"
+	"lockstep/cmd/internal/render"
 	"lockstep/sim/host"
 	"lockstep/sim/judge"
 	"lockstep/sim/simtest"

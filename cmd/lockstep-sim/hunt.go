@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/render"
+	"lockstep/cmd/internal/render"
 	"lockstep/sim/swarm"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/chaos/fault"
+	"lockstep/cmd/internal/render"
 	"lockstep/internal/probe"
-	"lockstep/internal/render"
 	"lockstep/sim/mutants/catalog"
 )
 

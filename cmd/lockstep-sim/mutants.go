@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/render"
+	"lockstep/cmd/internal/render"
 	"lockstep/sim/mutants"
 	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/swarm"

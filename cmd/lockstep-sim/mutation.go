@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/render"
+	"lockstep/cmd/internal/render"
 	"lockstep/sim/mutation"
 	"lockstep/sim/swarm"
 )

@@ -8,7 +8,7 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
-	"lockstep/internal/suggest"
+	"lockstep/cmd/internal/cmdline"
 	"lockstep/linearizability/history"
 	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/swarm"
@@ -78,7 +78,7 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.Recipe, error) {
 func checkNames(cmd *cobra.Command, flag string, words, of []string) error {
 	for _, w := range words {
 		if !slices.Contains(of, w) {
-			return usage("%s: --%s: unknown name %q%s", cmd.CommandPath(), flag, w, suggest.Ask(w, of))
+			return usage("%s: --%s: unknown name %q%s", cmd.CommandPath(), flag, w, cmdline.DidYouMean(w, of))
 		}
 	}
 	return nil

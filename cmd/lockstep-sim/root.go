@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/render"
-	"lockstep/internal/suggest"
-	"lockstep/internal/version"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/internal/version"
 )
 
 // app holds the global flags and the output streams of all commands.
@@ -70,7 +70,7 @@ interrupted before a problem was found; 1 any other error.`,
   lockstep-sim run --plan sim-failures/seed-7/shrunk.plan --history run.jsonl
   lockstep-sim check run.jsonl --page run.html`,
 	}
-	suggest.Root(root, a.stdout, a.stderr)
+	cmdline.ConfigureRoot(root, a.stdout, a.stderr)
 	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) { a.needsMutants = cmd.Flags().Changed("with-mutant") }
 	flags := root.PersistentFlags()
 	flags.StringVar(&a.guest, "guest", "", "the guest, the program to simulate (default $LOCKSTEP_GUEST, else guest.wasm beside this program)")

@@ -13,7 +13,7 @@ import (
 
 	"lockstep/chaos/nemesis"
 	"lockstep/chaos/plan"
-	"lockstep/internal/render"
+	"lockstep/cmd/internal/render"
 	"lockstep/sim/judge"
 	"lockstep/sim/swarm"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/render"
+	"lockstep/cmd/internal/render"
 	"lockstep/sim/judge"
 	"lockstep/sim/picture"
 	"lockstep/sim/swarm"

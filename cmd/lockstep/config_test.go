@@ -13,23 +13,23 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/locate"
-	"lockstep/internal/pki"
-	"lockstep/internal/render"
+	"lockstep/internal/clientconfig"
 	"lockstep/transport/certs"
+	"lockstep/transport/certs/pki"
 )
 
 // clientMachine prepares a home without a configuration file, and returns flags for a certificate that is
 // valid for the given time. No variable names a cluster.
 func clientMachine(t *testing.T, valid time.Duration) (flags string) {
 	t.Helper()
-	for _, name := range []string{locate.EnvEndpoints, locate.EnvCA, locate.EnvCert, locate.EnvKey, locate.EnvData, locate.EnvCluster} {
+	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey, clientconfig.EnvData, clientconfig.EnvCluster} {
 		t.Setenv(name, "")
 	}
 	home := t.TempDir()
 	// The machine may have a file for all users.
-	t.Setenv(locate.EnvConfig, filepath.Join(home, "client.yaml"))
+	t.Setenv(clientconfig.EnvConfig, filepath.Join(home, "client.yaml"))
 	t.Chdir(home)
 	require.NoError(t, pki.Init("pki", "orders", certs.Validity{Now: time.Now(), For: time.Hour}))
 	authority, err := pki.Authority("pki")
@@ -163,8 +163,8 @@ func TestDataDirectoryBelongsToTheChosenCluster(t *testing.T) {
 	lockstepSays(t, cli.ExitOK, "config add orders --endpoints 127.0.0.1:9"+flags)
 	require.NoError(t, os.MkdirAll("data/client", 0o700))
 	require.NoError(t, os.WriteFile("data/client/endpoints", []byte("127.0.0.1:9\n"), 0o600))
-	assert.Equal(t, "data", (&cli.Connector{Target: locate.Request{DataDir: "data"}}).Locate().DataDir)
+	assert.Equal(t, "data", (&cli.Connector{Target: clientconfig.Request{DataDir: "data"}}).Locate().DataDir)
 	assert.Empty(t, new(cli.Connector).Locate().DataDir, "the configuration file names another cluster")
-	t.Setenv(locate.EnvConfig, os.DevNull)
+	t.Setenv(clientconfig.EnvConfig, os.DevNull)
 	assert.Equal(t, "data", new(cli.Connector).Locate().DataDir)
 }

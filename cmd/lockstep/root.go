@@ -12,16 +12,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/internal/version"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/config"
 	"lockstep/cmd/lockstep/internal/look"
 	"lockstep/cmd/lockstep/internal/operate"
 	"lockstep/cmd/lockstep/internal/use"
-	"lockstep/internal/manual"
-	"lockstep/internal/render"
-	"lockstep/internal/span"
-	"lockstep/internal/suggest"
-	"lockstep/internal/version"
 )
 
 // run executes the command line. It returns the exit code, and the signal that should terminate this process, or 0.
@@ -104,14 +102,14 @@ command: 128 + n if signal n ended it, 127 if it was not found, 126 if it is not
   lockstep watch / -o json`,
 		PersistentPreRun: func(cmd *cobra.Command, args []string) { cli.WarnOfRedisKeys(out, cmd, args) },
 	}
-	suggest.Root(root, out.Stdout, out.Stderr)
+	cmdline.ConfigureRoot(root, out.Stdout, out.Stderr)
 	conn := cli.NewConnector(root, out.Stderr)
 	addGroup(root, "Use locks:", use.Commands(conn, out)...)
 	addGroup(root, "Look at locks:", look.Commands(conn, out)...)
 	addGroup(root, "Operate the cluster:", operate.Commands(conn, out)...)
-	root.AddCommand(config.Command(conn, out), manual.Command("lockstep", version.String()))
+	root.AddCommand(config.Command(conn, out), cmdline.ManualCommand("lockstep", version.String()))
 	version.AddTo(root, `Prints the version of this program. "lockstep status" shows the versions of the nodes.`, cli.ExactArgs())
-	span.ExtendFlags(root)
+	cmdline.ExtendDurationFlags(root)
 	return root
 }
 

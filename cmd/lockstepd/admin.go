@@ -8,12 +8,11 @@ import (
 	"net/http/pprof"
 	"strconv"
 
+	"lockstep/cmd/internal/settings"
 	"lockstep/cmd/lockstepd/internal/adminserver"
 	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/cmd/lockstepd/internal/metrics"
-	"lockstep/internal/settings"
 	"lockstep/nodes"
-	"lockstep/nodes/admin"
 	"lockstep/nodes/disk"
 	"lockstep/transport/renewal"
 	"lockstep/transport/secure"
@@ -81,7 +80,7 @@ type adminDeps struct {
 // adminHandler serves health, status and metrics, and profiles if enabled.
 func adminHandler(s *settings.Settings, d adminDeps) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("/", admin.Handler(d.node))
+	mux.Handle("/", adminserver.HealthHandler(d.node))
 	mux.Handle("GET /metrics", d.measured.Handler())
 	if s.Admin.Pprof {
 		one := make(chan struct{}, 1)

@@ -3,7 +3,7 @@
 package main
 
 import (
-	"lockstep/internal/settings"
+	"lockstep/cmd/internal/settings"
 	"lockstep/nodes/group/replica"
 )
 

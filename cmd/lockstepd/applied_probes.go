@@ -8,8 +8,8 @@ import (
 	"os"
 	"time"
 
+	"lockstep/cmd/internal/settings"
 	"lockstep/engine"
-	"lockstep/internal/settings"
 	"lockstep/linearizability/history"
 	"lockstep/nodes/group/replica"
 	"lockstep/sim/neutral"

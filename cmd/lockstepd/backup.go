@@ -15,9 +15,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"lockstep/internal/backups"
-	"lockstep/internal/render"
-	"lockstep/internal/suggest"
+	"lockstep/cmd/internal/backups"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
 	"lockstep/nodes/backup"
 	"lockstep/nodes/disk/offline"
 	"lockstep/nodes/group/epoch"
@@ -35,7 +35,7 @@ After a restore, the cluster begins a new epoch: fencing tokens continue above a
 and the clients' old sessions end. docs/repair.md has the steps.`,
 		Example: `  lockstepd backup inspect orders-20260501T030000Z.backup
   lockstepd backup restore orders-20260501T030000Z.backup --config /etc/lockstep/node.yaml`,
-		Args: suggest.NoSubcommand,
+		Args: cmdline.NoSubcommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(backupSaveCommand(stdout), backupInspectCommand(stdout), backupRestoreCommand(stdout, stderr))

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/cmd/internal/settings"
 	"lockstep/cmd/lockstepd/internal/exits"
-	"lockstep/internal/settings"
 	"lockstep/nodes/backup"
 	"lockstep/nodes/disk"
 )

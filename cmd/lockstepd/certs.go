@@ -14,12 +14,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/validate"
 	"lockstep/cmd/lockstepd/internal/exits"
-	"lockstep/internal/clientfile"
-	"lockstep/internal/pki"
-	"lockstep/internal/suggest"
-	"lockstep/internal/validate"
+	"lockstep/internal/clientconfig"
 	"lockstep/transport/certs"
+	"lockstep/transport/certs/pki"
 )
 
 func certsCommand(stdout io.Writer) *cobra.Command {
@@ -36,7 +36,7 @@ a further one: issue its certificates from the first one's directory, with node 
   lockstepd certs node n1 --authority pki --dir n1 --host 10.0.0.1
   lockstepd certs client operator --authority pki --dir operator
   lockstepd certs renew n1 operator --authority pki`,
-		Args: suggest.NoSubcommand,
+		Args: cmdline.NoSubcommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(certsInit(stdout), certsNode(stdout), certsClient(stdout), certsRenew(stdout), certsAuthority(stdout))
@@ -164,11 +164,11 @@ client.yaml. Then the output directory has everything that a client's machine ne
 
 // clientConfig writes the configuration file of a client to the directory of its certificate.
 func clientConfig(dir, cluster string, endpoints []string) error {
-	edit, err := clientfile.Change(filepath.Join(dir, pki.ClientConfigFile))
+	edit, err := clientconfig.Change(filepath.Join(dir, pki.ClientConfigFile))
 	if err != nil {
 		return err
 	}
-	err = edit.Put(&clientfile.Cluster{
+	err = edit.Put(&clientconfig.Cluster{
 		Name: cluster, Endpoints: endpoints,
 		CA: filepath.Join(dir, pki.CAFile), Cert: filepath.Join(dir, pki.ClientFile), Key: filepath.Join(dir, pki.ClientKeyFile),
 	}, false /* replace */)

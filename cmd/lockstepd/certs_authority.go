@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/pki"
-	"lockstep/internal/suggest"
+	"lockstep/cmd/internal/cmdline"
 	"lockstep/transport/certs"
+	"lockstep/transport/certs/pki"
 )
 
 func certsAuthority(stdout io.Writer) *cobra.Command {
@@ -33,7 +33,7 @@ run "lockstepd certs renew" and copy the folders to their machines:
 
 It is safe to repeat each step. docs/run.md says how to check that a step is complete.`,
 		Example: "  lockstepd certs authority --dir pki",
-		Args:    suggest.NoSubcommand,
+		Args:    cmdline.NoSubcommand,
 		RunE:    func(*cobra.Command, []string) error { return showAuthorities(stdout, dir, "") },
 	}
 	cmd.PersistentFlags().StringVar(&dir, "dir", "pki", "directory of the certificate authority")

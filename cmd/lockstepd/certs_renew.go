@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/pki"
 	"lockstep/transport/certs"
+	"lockstep/transport/certs/pki"
 )
 
 func certsRenew(stdout io.Writer) *cobra.Command {

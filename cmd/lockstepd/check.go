@@ -19,8 +19,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lockstep/cmd/internal/settings"
 	"lockstep/cmd/lockstepd/internal/exits"
-	"lockstep/internal/settings"
 	"lockstep/nodes/disk"
 	"lockstep/transport/certs"
 )

@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"lockstep/cmd/internal/settings"
 	"lockstep/cmd/lockstepd/internal/exits"
-	"lockstep/internal/settings"
 )
 
 // serviceUnit is the unit of the packages.

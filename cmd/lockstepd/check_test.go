@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/internal/settings"
+	"lockstep/cmd/internal/settings"
 )
 
 func TestCheckRunsAsTheService(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/cmd/internal/settings"
 	"lockstep/cmd/lockstepd/internal/exits"
-	"lockstep/internal/settings"
 	"lockstep/transport/certs"
 	"lockstep/transport/renewal"
 	"lockstep/transport/secure"

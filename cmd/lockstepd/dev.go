@@ -17,11 +17,11 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/cmd/internal/settings"
+	"lockstep/cmd/internal/version"
 	"lockstep/cmd/lockstepd/internal/dev"
+	"lockstep/internal/clientconfig"
 	"lockstep/internal/launch"
-	"lockstep/internal/locate"
-	"lockstep/internal/settings"
-	"lockstep/internal/version"
 )
 
 func devCommand(stdout io.Writer) *cobra.Command {
@@ -67,7 +67,7 @@ all of them until you move some. The others are called b, c and so on, and are i
 			return runDev(cmd.Context(), cfg, level.Value.String(), stdout)
 		},
 	}
-	cmd.Flags().StringVar(&cfg.Data, "data", cmp.Or(os.Getenv(locate.EnvData), client.DefaultDataDir),
+	cmd.Flags().StringVar(&cfg.Data, "data", cmp.Or(os.Getenv(clientconfig.EnvData), client.DefaultDataDir),
 		"directory for all files of the cluster ($LOCKSTEP_DATA)")
 	cmd.Flags().IntVar(&cfg.Nodes, "nodes", 0, "number of nodes of a new cluster, 1 to 9 (default 3)")
 	cmd.Flags().IntVar(&cfg.Clusters, "clusters", 0, "number of clusters, 1 to 8 (default: those that exist, or 1)")

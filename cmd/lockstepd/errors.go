@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"syscall"
 
+	"lockstep/cmd/internal/settings"
 	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/internal/launch"
-	"lockstep/internal/settings"
 	"lockstep/nodes"
 	"lockstep/nodes/disk"
 )

@@ -17,8 +17,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/cmd/internal/settings"
 	"lockstep/cmd/lockstepd/internal/exits"
-	"lockstep/internal/settings"
 	"lockstep/nodes"
 )
 

@@ -17,10 +17,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/cmd/internal/settings"
 	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/internal/clientconfig"
 	"lockstep/internal/launch"
-	"lockstep/internal/locate"
-	"lockstep/internal/settings"
 	"lockstep/nodes"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/group/raftwire"
@@ -72,7 +72,7 @@ func TestClientFolderCanMove(t *testing.T) {
 	assert.Contains(t, says("certs client backup --dir client --endpoints 10.0.0.1:7411,10.0.0.2:7411"), "/etc/lockstep")
 	elsewhere := filepath.Join(t.TempDir(), "lockstep")
 	require.NoError(t, os.Rename("client", elsewhere))
-	found, err := locate.Find(locate.Request{ConfigFile: filepath.Join(elsewhere, "client.yaml"), Cluster: "orders"})
+	found, err := clientconfig.Find(clientconfig.Request{ConfigFile: filepath.Join(elsewhere, "client.yaml"), Cluster: "orders"})
 	require.NoError(t, err)
 	assert.Equal(t, []string{"10.0.0.1:7411", "10.0.0.2:7411"}, found.Endpoints)
 	_, err = found.Read()

@@ -12,13 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/internal/settings"
+	"lockstep/cmd/internal/version"
 	"lockstep/cmd/lockstepd/internal/exits"
-	"lockstep/internal/manual"
-	"lockstep/internal/render"
-	"lockstep/internal/settings"
-	"lockstep/internal/span"
-	"lockstep/internal/suggest"
-	"lockstep/internal/version"
 )
 
 func main() {
@@ -33,7 +31,7 @@ func run(args []string, stdout, stderr io.Writer) exits.Code {
 	if err == nil {
 		return exits.OK
 	}
-	if errors.As(err, new(suggest.UsageError)) { // it begins with the name of this program
+	if errors.As(err, new(cmdline.UsageError)) { // it begins with the name of this program
 		fmt.Fprintln(stderr, err)
 		return exits.Usage
 	}
@@ -58,14 +56,14 @@ directory in use; 78 configuration, certificates or data directory unusable.`,
 		Example: `  lockstepd dev
   lockstepd serve --config /etc/lockstep/node.yaml`,
 	}
-	suggest.Root(root, stdout, stderr)
+	cmdline.ConfigureRoot(root, stdout, stderr)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return usagef("%s: %w", cmd.Name(), suggest.Flag(cmd, err))
+		return usagef("%s: %w", cmd.Name(), cmdline.SuggestFlag(cmd, err))
 	})
 	root.AddCommand(serveCommand(stdout, stderr), healthCommand(stdout, settings.StandardFile), devCommand(stdout), certsCommand(stdout),
-		prestopCommand(stdout), recoverCommand(stdout), backupCommand(stdout, stderr), manual.Command("lockstepd", version.String()))
+		prestopCommand(stdout), recoverCommand(stdout), backupCommand(stdout, stderr), cmdline.ManualCommand("lockstepd", version.String()))
 	version.AddTo(root, "", noArgs)
-	span.ExtendFlags(root)
+	cmdline.ExtendDurationFlags(root)
 	return root
 }
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"lockstep/internal/settings"
+	"lockstep/cmd/internal/settings"
 	"lockstep/nodes/share"
 )
 

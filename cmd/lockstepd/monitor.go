@@ -5,10 +5,10 @@ package main
 import (
 	"os"
 
+	"lockstep/cmd/internal/settings"
+	"lockstep/cmd/internal/version"
 	"lockstep/cmd/lockstepd/internal/metrics"
 	"lockstep/cmd/lockstepd/internal/report"
-	"lockstep/internal/settings"
-	"lockstep/internal/version"
 )
 
 // monitor attaches the metrics to a node that does not run yet, and returns the writer of its bug reports.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/internal/settings"
+	"lockstep/cmd/internal/settings"
 	"lockstep/nodes"
 )
 

@@ -18,9 +18,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"lockstep/cmd/internal/settings"
 	"lockstep/cmd/lockstepd/internal/exits"
-	"lockstep/internal/settings"
-	"lockstep/internal/survivors"
+	"lockstep/cmd/lockstepd/internal/survivors"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/disk/offline"
 	"lockstep/nodes/group/epoch"

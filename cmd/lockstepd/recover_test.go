@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"lockstep/internal/settings"
-	"lockstep/internal/survivors"
+	"lockstep/cmd/internal/settings"
+	"lockstep/cmd/lockstepd/internal/survivors"
 	"lockstep/nodes/group/raftwire"
 )
 

@@ -9,8 +9,8 @@ import (
 	"net"
 	"sync"
 
+	"lockstep/cmd/internal/settings"
 	"lockstep/gateway/redis"
-	"lockstep/internal/settings"
 	"lockstep/nodes"
 	"lockstep/transport/clocks/system"
 	"lockstep/transport/secure"

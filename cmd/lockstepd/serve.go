@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/cmd/internal/settings"
 	"lockstep/cmd/lockstepd/internal/exits"
-	"lockstep/internal/settings"
 )
 
 func serveCommand(stdout, stderr io.Writer) *cobra.Command {

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
+	"lockstep/cmd/internal/backups"
+	"lockstep/cmd/internal/settings"
 	"lockstep/cmd/lockstepd/internal/exits"
-	"lockstep/internal/backups"
-	"lockstep/internal/settings"
-	"lockstep/nodes/disk/auditlog"
+	"lockstep/nodes/audit/auditlog"
 )
 
 // findTraces looks for what an earlier cluster of this name has left beside an empty data directory. It returns the text for

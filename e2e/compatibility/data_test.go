@@ -15,7 +15,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/e2e/harness"
-	"lockstep/internal/fixture"
+	"lockstep/internal/testenv"
 )
 
 const leaseSecret = "the secret of a recorded lease"
@@ -32,7 +32,7 @@ type recordedData struct {
 }
 
 func TestDataOfEveryRelease(t *testing.T) {
-	fixture.Each(t, "data", recordData, func(t *testing.T, d recordedData) {
+	testenv.EachFixture(t, "data", recordData, func(t *testing.T, d recordedData) {
 		t.Run("data directory", d.start)
 		t.Run("backup", d.restore)
 	})

@@ -19,13 +19,13 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/fixture"
+	"lockstep/internal/testenv"
 	"lockstep/transport"
 )
 
 // A node gets the bytes that a released client sent. Its answers must have all that the released node said, and may have more fields.
 func TestFramesOfEveryRelease(t *testing.T) {
-	fixture.Each(t, "frames", recordConversation, func(t *testing.T, released conversation) {
+	testenv.EachFixture(t, "frames", recordConversation, func(t *testing.T, released conversation) {
 		synctest.Test(t, func(t *testing.T) {
 			for i, answers := range released.replay(t) {
 				stream := released.Streams[i]

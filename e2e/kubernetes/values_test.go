@@ -11,7 +11,7 @@ import (
 )
 
 func TestValues(t *testing.T) {
-	helm := testenv.Program(t, "helm")
+	helm := testenv.Binary(t, "helm")
 	for _, c := range []struct {
 		set      string
 		accepted bool

@@ -112,7 +112,7 @@ func TestProp_PipelinesAndGuessesChangeNoReply(t *testing.T) {
 func startRedis(t *testing.T) (conn net.Conn) {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "s")
-	server := exec.CommandContext(t.Context(), testenv.Program(t, "redis-server"), "--port", "0", "--unixsocket", socket, "--save", "")
+	server := exec.CommandContext(t.Context(), testenv.Binary(t, "redis-server"), "--port", "0", "--unixsocket", socket, "--save", "")
 	require.NoError(t, server.Start())
 	t.Cleanup(func() { server.Wait() })
 	require.Eventually(t, func() bool {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/phrase"
+	"lockstep/internal/prose"
 )
 
 // expiryWarning is how long before a certificate expires the warnings begin.
@@ -44,10 +44,10 @@ func Expiry(what string, until, now time.Time) []string {
 		return []string{fmt.Sprintf("%s expired on %s", what, on)}
 	case left < 48*time.Hour:
 		return []string{
-			fmt.Sprintf("%s expires in %s, on %s", what, phrase.Count(uint64(left/time.Hour), "hour"), until.Format("2006-01-02 15:04 MST")),
+			fmt.Sprintf("%s expires in %s, on %s", what, prose.Count(uint64(left/time.Hour), "hour"), until.Format("2006-01-02 15:04 MST")),
 		}
 	case left < expiryWarning:
-		return []string{fmt.Sprintf("%s expires in %s, on %s", what, phrase.Count(uint64(left/(24*time.Hour)), "day"), on)}
+		return []string{fmt.Sprintf("%s expires in %s, on %s", what, prose.Count(uint64(left/(24*time.Hour)), "day"), on)}
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/phrase"
+	"lockstep/internal/prose"
 )
 
 // checkPorts is the advice for nodes that answer a client, but not each other. Clients prefer TCP, and nodes UDP.
@@ -21,9 +21,9 @@ func (w Warning) String() string { return w.What + "; " + w.Remedy }
 
 func (w Warning) finding() *lockstepv1.Cluster_Finding {
 	if strings.HasPrefix(w.What, "the ") { // the name of a node keeps its case
-		w.What = phrase.Capitalize(w.What)
+		w.What = prose.Capitalize(w.What)
 	}
-	return &lockstepv1.Cluster_Finding{What: w.What + ".", Remedy: phrase.Capitalize(w.Remedy) + "."}
+	return &lockstepv1.Cluster_Finding{What: w.What + ".", Remedy: prose.Capitalize(w.Remedy) + "."}
 }
 
 // Findings returns all findings about a cluster whose Leader is already decided, the critical ones first.
@@ -126,7 +126,7 @@ func failures(c *lockstepv1.Cluster, now time.Time) (all []Warning) {
 func Backups(node string, b *lockstepv1.ScheduledBackups, now time.Time) string {
 	last := "none yet"
 	if b.GetLastUnixNs() != 0 {
-		last = phrase.Span(now.Sub(time.Unix(0, b.GetLastUnixNs()))) + " ago"
+		last = prose.Duration(now.Sub(time.Unix(0, b.GetLastUnixNs()))) + " ago"
 	} else if b.GetProblem() != "" { // the node may be unable to read the directory
 		last = "none that the node knows of"
 	}

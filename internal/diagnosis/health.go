@@ -7,7 +7,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/phrase"
+	"lockstep/internal/prose"
 )
 
 const (
@@ -35,7 +35,7 @@ func Health(c *lockstepv1.Cluster) (all []Warning) {
 		}
 		if took := s.GetSlowWriteNs(); took > s.GetHeartbeatTimeoutNs() {
 			all = append(all, Warning{
-				fmt.Sprintf("the disk of %s is slow: a write took %s within the last minute", node, phrase.Span(time.Duration(took))),
+				fmt.Sprintf("the disk of %s is slow: a write took %s within the last minute", node, prose.Duration(time.Duration(took))),
 				"find out what else uses the disk, because the node halts at raft.write-deadline",
 			})
 		}
@@ -44,7 +44,7 @@ func Health(c *lockstepv1.Cluster) (all []Warning) {
 		}
 		if lost := s.GetAuditLost(); lost > 0 {
 			all = append(all, Warning{
-				fmt.Sprintf("the audit log of %s lacks %s, because they came too fast or could not be written", node, phrase.Count(lost, "record")),
+				fmt.Sprintf("the audit log of %s lacks %s, because they came too fast or could not be written", node, prose.Count(lost, "record")),
 				"its own log says which",
 			})
 		}
@@ -111,14 +111,14 @@ func tooFar(c *lockstepv1.Cluster) []Warning {
 	need := (roundTripsPerTimeout*longest + time.Second - 1).Truncate(time.Second)
 	return []Warning{{
 		fmt.Sprintf("%s are too far apart for their timeouts: a round trip takes %s, and raft.heartbeat-timeout is %s",
-			pair, phrase.Span(longest), phrase.Span(timeout)),
+			pair, prose.Duration(longest), prose.Duration(timeout)),
 		fmt.Sprintf("set raft.heartbeat-timeout and raft.election-timeout to %s on all nodes, and restart one after the other", need),
 	}}
 }
 
 // fullDisk returns the warning for a node whose disk has less than lowDisk bytes free.
 func fullDisk(node string, free uint64) Warning {
-	state := fmt.Sprintf("nearly full: %s are free", phrase.Size(int64(free)))
+	state := fmt.Sprintf("nearly full: %s are free", prose.Size(int64(free)))
 	if free == 0 {
 		state = "full"
 	}
@@ -126,5 +126,5 @@ func fullDisk(node string, free uint64) Warning {
 	if free < minFree {
 		then = "THE NODE WOULD NOT START AGAIN, unless its disk.min-free is lower than the default of %s; free some space before you stop it"
 	}
-	return Warning{"the disk of " + node + " is " + state, fmt.Sprintf(then, phrase.Size(minFree))}
+	return Warning{"the disk of " + node + " is " + state, fmt.Sprintf(then, prose.Size(minFree))}
 }

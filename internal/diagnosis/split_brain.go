@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/phrase"
+	"lockstep/internal/prose"
 )
 
 // SplitBrain returns the split brains that the nodes report, without duplicates, and sentences that say what to do about them.
@@ -20,7 +20,7 @@ func SplitBrain(c *lockstepv1.Cluster) (details []string, remedy string) {
 	}
 	slices.Sort(details)
 	node := outlier(diverged)
-	remedy = phrase.If(node != "", "Only "+node+" differs from the others: stop it now. ") + `See "Split brain" in docs/repair.md.`
+	remedy = prose.If(node != "", "Only "+node+" differs from the others: stop it now. ") + `See "Split brain" in docs/repair.md.`
 	return slices.Compact(details), remedy
 }
 

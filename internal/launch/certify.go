@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"lockstep/internal/pki"
 	"lockstep/transport"
 	"lockstep/transport/certs"
+	"lockstep/transport/certs/pki"
 	"lockstep/transport/choice"
 	"lockstep/transport/clocks/system"
 	"lockstep/transport/secure"

@@ -1,5 +1,6 @@
-// Package launch lays out a cluster on this machine: it chooses ports, issues certificates, and writes
-// the configuration of each node. It says how to start a node and how to reach it, and starts nothing.
-// `lockstepd dev`, the end-to-end tests and chaos runs all use this layout, and differ in what they do
-// when a node ends.
+// Package launch sets up a cluster on this machine for `lockstepd dev`, end-to-end tests and chaos
+// runs. It chooses ports, issues certificates, and writes node configurations.
+//
+// It also starts processes in their own process groups. Where the system allows it, no child
+// outlives its parent. Restarting a node is up to the caller.
 package launch

@@ -14,7 +14,7 @@
 // omitted. The first line is the header. In a federation, the key "in" names the cluster of an event.
 //
 // Commands, results, changes and what they contain are the messages of the protocol (lockstep.v1),
-// as flat values that can be compared with ==. internal/generate derives them from
+// as flat values that can be compared with ==. tools/generate derives them from
 // the protocol, and the package imports none of the service's code. Modes, reasons and kinds of changes
 // have the same numbers as in the protocol and the log, so recorders can convert them by number.
 package history

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"lockstep/engine/routes"
+	"lockstep/api/routes"
 )
 
 // routeChanges describes what is new in a table of routes.

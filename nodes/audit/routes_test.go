@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"lockstep/engine/routes"
+	"lockstep/api/routes"
 )
 
 func TestChangeOfRoutesNamesOnlyWhatIsNew(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/nodes/describe"
+	"lockstep/nodes/inspect/describe"
 	"lockstep/nodes/wire"
 )
 

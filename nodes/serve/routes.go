@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/api/routes"
 	"lockstep/engine"
-	"lockstep/engine/routes"
 	"lockstep/nodes/wire"
 )
 

@@ -12,7 +12,7 @@ import (
 	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/nodes/selection"
+	"lockstep/nodes/inspect/selection"
 	"lockstep/nodes/wire"
 )
 

@@ -2,8 +2,8 @@ package wire
 
 import (
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/api/routes"
 	"lockstep/engine"
-	"lockstep/engine/routes"
 )
 
 //lockstep:copy RouteTable(*routes.Table) *lockstepv1.RouteTable

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"lockstep/api/lockpath"
+	"lockstep/api/routes"
 	"lockstep/engine"
-	"lockstep/engine/routes"
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/model"
 	"lockstep/sim/neutral"

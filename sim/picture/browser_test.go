@@ -19,7 +19,7 @@ import (
 // has run. The test fails if the page writes to the browser's console.
 func open(t *testing.T, page string) string {
 	t.Helper()
-	browser := testenv.Program(t, "chromium")
+	browser := testenv.Binary(t, "chromium")
 	folder := t.TempDir()
 	file := filepath.Join(folder, "page.html")
 	require.NoError(t, os.WriteFile(file, []byte(page), 0o600))

@@ -16,7 +16,7 @@ bench-federation: service ## scaling to 2 and 4 clusters, and the pause during a
 
 # A separate module keeps etcd and Redis out of the product's dependencies.
 bench-peers: release ## compare with etcd and Redis; needs redis-server (PEERS_ARGS=--help)
-	cd internal/tools/peers && $(GO) build -o $(abspath $(BIN))/peers .
+	cd tools/comparebench && $(GO) build -o $(abspath $(BIN))/peers .
 	$(BIN)/peers --lockstepd $(BIN)/release/lockstepd --json $(BIN)/peers.json --picture $(BIN)/peers.svg $(PEERS_ARGS)
 
 bench-go: ## Go microbenchmarks (RUN=regexp)

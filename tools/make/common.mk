@@ -16,7 +16,7 @@ COUNT ?= 3
 
 # A commit after the release tag has a version such as 0.1.0-5-gabc.
 VERSION ?= $(patsubst v%,%,$(shell git describe --tags --match v$(RELEASE) --dirty 2>/dev/null || echo $(RELEASE)))
-LDFLAGS := -s -w -X lockstep/internal/version.version=$(VERSION)
+LDFLAGS := -s -w -X lockstep/cmd/internal/version.version=$(VERSION)
 # No -trimpath, so that binaries share the build cache with `go test`.
 GO_BUILD := $(GO) build -ldflags '$(LDFLAGS)'
 

@@ -8,9 +8,9 @@ E2E = LOCKSTEP_E2E_BIN='$(abspath $(BIN))' $(GO_TEST) -count=1 -timeout 30m
 # REPORT formats the output of GO_TEST and lists the skipped tests. It fails if no test ran, and with
 # STRICT=1 also if a test lacked a dependency. gotestsum is built first, because `go test` fails if
 # its pipe stays unread for too long.
-REPORT = $(shell $(GO) tool -modfile=internal/tools/go.mod -n gotestsum) \
+REPORT = $(shell $(GO) tool -modfile=tools/deps/go.mod -n gotestsum) \
   --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile $(BIN)/$@.json --raw-command -- cat && \
-  $(GO) run ./internal/skips $(if $(STRICT),-strict) < $(BIN)/$@.json
+  $(GO) run ./tools/skips $(if $(STRICT),-strict) < $(BIN)/$@.json
 
 UNIT_PACKAGES = $(call nonempty,unit packages,$(shell $(GO) list ./... | grep -v '^lockstep/e2e'))
 PROPERTY_PACKAGES = $(call nonempty,property tests,$(sort $(dir $(shell grep -rl --include='*_test.go' '^func TestProp' .))))
@@ -59,7 +59,7 @@ fuzz: ## run each fuzzer (TIME=10s, SHARD=3/7)
 
 # Prometheus is large and the test is short, so it is compiled without optimizations.
 alerts: ## test the alert rules and the dashboard
-	@cd internal/tools/alerts && $(GO_TEST) -gcflags='all=-N -l -dwarf=false' -gcflags=std= -count=1 ./... | (cd '$(CURDIR)' && $(REPORT))
+	@cd tools/alerttest && $(GO_TEST) -gcflags='all=-N -l -dwarf=false' -gcflags=std= -count=1 ./... | (cd '$(CURDIR)' && $(REPORT))
 
 # Debian 12 has no OpenTelemetry SDK for Python.
 OTEL_VERSION := 1.40.0
@@ -81,7 +81,7 @@ languages: service ## run every example in docs/languages.md; needs cargo and do
 redis-clients redis-failover browser screenshots: export LOCKSTEP_E2E_BIN := $(abspath $(BIN))
 
 # A separate module keeps Redis libraries out of the product's dependencies.
-FAILOVER := internal/tools/failover
+FAILOVER := tools/redistest
 redis-clients: service $(FAILOVER)/node_modules/.package-lock.json ## test Redis lock libraries while nodes fail
 	@cd $(FAILOVER) && $(GO_TEST) -count=1 -parallel 3 -short | (cd '$(CURDIR)' && $(REPORT))
 

@@ -29,7 +29,7 @@ lockstep ($(sed 's/^v//; s/-/+/; s/-/./g' <<< "$version")-1) unstable; urgency=m
 END
 
 # Man pages and completions come from binaries that run on this machine.
-GOARCH='' "$GO" build -ldflags "-s -w -X lockstep/internal/version.version=$version" -o "$deb/host/" ./cmd/lockstepd ./cmd/lockstep
+GOARCH='' "$GO" build -ldflags "-s -w -X lockstep/cmd/internal/version.version=$version" -o "$deb/host/" ./cmd/lockstepd ./cmd/lockstep
 arch=$("$GO" env GOARCH)
 cd "$deb"
 for binary in lockstepd lockstep; do

@@ -3,7 +3,7 @@ package quic
 import (
 	"sync"
 
-	"lockstep/internal/fair"
+	"lockstep/internal/ratelimit"
 )
 
 const (
@@ -18,7 +18,7 @@ const (
 // backlogs counts the connections of clients on which many streams wait to be accepted.
 type backlogs struct {
 	mu sync.Mutex
-	fair.Tally[string]
+	ratelimit.Tally[string]
 }
 
 // change counts a connection for n = 1, and no longer for n = -1. It returns false if the principal has too many.

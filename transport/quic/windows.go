@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"lockstep/internal/fair"
+	"lockstep/internal/ratelimit"
 	"lockstep/transport"
 )
 
@@ -29,7 +29,7 @@ type windows struct {
 	mu   sync.Mutex
 	open int
 	// Tally counts by how much the windows of each principal have grown.
-	fair.Tally[string]
+	ratelimit.Tally[string]
 }
 
 // window is the window of an accepted connection. Its fields are guarded by windows.mu.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/internal/fair"
+	"lockstep/internal/ratelimit"
 	"lockstep/transport"
 	"lockstep/transport/certs"
 )
@@ -44,8 +44,8 @@ type Authenticator struct {
 	// gatewayConns holds those that have a certificate. Until MarkAuthenticated, unauthenticated has the others with TLS, and
 	// plain those without.
 	gatewayConns           map[*GatewayConn]struct{}
-	unauthenticated, plain fair.Lobby[netip.Prefix]
-	plainRefusals          fair.Tally[netip.Prefix]
+	unauthenticated, plain ratelimit.Lobby[netip.Prefix]
+	plainRefusals          ratelimit.Tally[netip.Prefix]
 }
 
 // New returns an Authenticator.

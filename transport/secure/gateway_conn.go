@@ -10,7 +10,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/internal/fair"
+	"lockstep/internal/ratelimit"
 	"lockstep/transport"
 	"lockstep/transport/certs"
 )
@@ -41,7 +41,7 @@ type GatewayConn struct {
 	authTimer clockwork.Timer
 	reported  atomic.Bool
 	// lobby has the GatewayConn while it is unauthenticated. The Authenticator's mu guards it.
-	lobby *fair.Lobby[netip.Prefix]
+	lobby *ratelimit.Lobby[netip.Prefix]
 	host  netip.Prefix
 
 	mu sync.Mutex

@@ -11,7 +11,6 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/internal/fair"
 	"lockstep/internal/ratelimit"
 )
 
@@ -54,8 +53,8 @@ type handshakes struct {
 
 	mu sync.Mutex
 	// Tally counts the handshakes, open the accepted connections, and waiting the handshakes that wait until they may begin.
-	fair.Tally[netip.Prefix]
-	open, waiting fair.Tally[netip.Prefix]
+	ratelimit.Tally[netip.Prefix]
+	open, waiting ratelimit.Tally[netip.Prefix]
 	// queues has the waiting handshakes of each host, the oldest first.
 	queues map[netip.Prefix][]*Incoming
 	// begun has the handshakes that count, and some that have succeeded, in the order in which they began.

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"sync"
 
-	"lockstep/internal/fair"
+	"lockstep/internal/ratelimit"
 	"lockstep/transport/secure"
 )
 
@@ -25,8 +25,8 @@ type accepted struct {
 
 	mu sync.Mutex
 	// unknown has the sockets whose peers have not authenticated, and known counts the others.
-	unknown fair.Lobby[netip.Prefix]
-	known   fair.Tally[netip.Prefix]
+	unknown ratelimit.Lobby[netip.Prefix]
+	known   ratelimit.Tally[netip.Prefix]
 }
 
 // socket counts a new connection. It closes an older one of an unknown peer if there is no room.

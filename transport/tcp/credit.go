@@ -3,8 +3,8 @@ package tcp
 import (
 	"sync"
 
-	"lockstep/internal/fair"
 	"lockstep/internal/probe"
+	"lockstep/internal/ratelimit"
 )
 
 // credit is how many bytes or streams the peer has allowed. It is guarded by conn.mu.
@@ -89,7 +89,7 @@ func (s *stream) grow() int {
 // data that the node does not read.
 type growth struct {
 	mu sync.Mutex
-	fair.Tally[string]
+	ratelimit.Tally[string]
 }
 
 // change returns false if the windows of the principal may not grow by n bytes. A negative n gives back.

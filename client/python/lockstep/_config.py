@@ -1,4 +1,4 @@
-"""Decides which cluster a client uses, with which credentials, by the rules of internal/locate."""
+"""Decides which cluster a client uses, with which credentials, by the rules of internal/clientconfig."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-// Decides which cluster a client uses, with which credentials, by the rules of internal/locate.
+// Decides which cluster a client uses, with which credentials, by the rules of internal/clientconfig.
 
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";

@@ -1,4 +1,4 @@
-// Reads the configuration files of clients, by the rules of internal/clientfile.
+// Reads the configuration files of clients, by the rules of internal/clientconfig.
 
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { devNull } from "node:os";

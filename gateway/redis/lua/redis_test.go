@@ -41,7 +41,7 @@ func TestRedisAgrees(t *testing.T) {
 func startRedis(t *testing.T) (conn net.Conn) {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "s")
-	server := exec.CommandContext(t.Context(), testenv.Program(t, "redis-server"), "--port", "0", "--unixsocket", socket, "--save", "")
+	server := exec.CommandContext(t.Context(), testenv.Binary(t, "redis-server"), "--port", "0", "--unixsocket", socket, "--save", "")
 	server.Env = []string{"LC_ALL=C"} // the order of strings depends on it
 	require.NoError(t, server.Start())
 	t.Cleanup(func() { server.Wait() })

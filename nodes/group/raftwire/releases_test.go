@@ -7,13 +7,13 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 
-	"lockstep/internal/fixture"
+	"lockstep/internal/testenv"
 )
 
 // Nodes of two versions talk during an upgrade, so this version encodes each message as the released ones did.
 // The tests of the codec show that it decodes what it encodes.
 func TestRaftFramesOfEveryRelease(t *testing.T) {
-	fixture.Each(t, "frames", sampleFrames, func(t *testing.T, released map[string][]byte) {
+	testenv.EachFixture(t, "frames", sampleFrames, func(t *testing.T, released map[string][]byte) {
 		current := sampleFrames(t)
 		for name, frame := range released {
 			assert.Equal(t, frame, current[name], name)

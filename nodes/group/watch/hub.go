@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"lockstep/api/routes"
 	"lockstep/engine"
-	"lockstep/engine/routes"
 	"lockstep/internal/probe"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/share"

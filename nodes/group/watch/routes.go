@@ -7,8 +7,8 @@ import (
 
 	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/api/routes"
 	"lockstep/engine"
-	"lockstep/engine/routes"
 	"lockstep/nodes/wire"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/api/routes"
 	"lockstep/engine"
 	"lockstep/engine/rights"
-	"lockstep/engine/routes"
 	"lockstep/transport"
 )
 

@@ -1,4 +1,4 @@
-// Which cluster of a federation owns a path. engine/routes is the reference.
+// Which cluster of a federation owns a path. api/routes is the reference.
 
 import type { Json } from "./http.js";
 

@@ -5,16 +5,16 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/cmd/internal/render"
+	"lockstep/internal/clientconfig"
 	"lockstep/internal/diagnosis"
-	"lockstep/internal/locate"
-	"lockstep/internal/render"
 	"lockstep/transport/certs"
 	"lockstep/transport/renewal"
 )
 
 // CheckCertificate reads the certificates. If they cannot be used, it returns the reason both as an error and
 // in the certificate.
-func CheckCertificate(found *locate.Found, now time.Time) (render.Certificate, error) {
+func CheckCertificate(found *clientconfig.Found, now time.Time) (render.Certificate, error) {
 	pem, err := found.Read()
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrConfig, err)

@@ -9,7 +9,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/client"
-	"lockstep/internal/locate"
+	"lockstep/internal/clientconfig"
 )
 
 const (
@@ -83,7 +83,7 @@ func OneOf(choices ...string) cobra.CompletionFunc {
 // CompleteCluster completes the name of a cluster from the configuration files.
 func CompleteCluster(conn *Connector) cobra.CompletionFunc {
 	return func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		clusters, err := locate.Clusters(conn.Target)
+		clusters, err := clientconfig.LoadClusters(conn.Target)
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/internal/locate"
-	"lockstep/internal/version"
+	"lockstep/cmd/internal/version"
+	"lockstep/internal/clientconfig"
 )
 
 // DefaultTimeout is the default of --timeout.
@@ -23,7 +23,7 @@ const DefaultTimeout = 10 * time.Second
 // command may change them before it connects.
 type Connector struct {
 	// Target selects the cluster and the certificates.
-	Target locate.Request
+	Target clientconfig.Request
 	// Timeout is how long to retry while the service does not answer.
 	Timeout time.Duration
 	// AnyNode keeps the client on the nodes of --endpoints. Commands that every node can serve set it.
@@ -137,7 +137,7 @@ func (conn *Connector) RunE(fn func(ctx context.Context, c *client.Client, args 
 
 // Locate returns the endpoints and certificates in use. It ignores errors, which Open reports, and then returns an empty
 // result.
-func (conn *Connector) Locate() *locate.Found {
-	found, _ := locate.Find(conn.Target)
-	return cmp.Or(found, new(locate.Found))
+func (conn *Connector) Locate() *clientconfig.Found {
+	found, _ := clientconfig.Find(conn.Target)
+	return cmp.Or(found, new(clientconfig.Found))
 }

@@ -11,13 +11,13 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/once"
+	"lockstep/cmd/internal/access"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/holding"
 	"lockstep/cmd/lockstep/internal/socket"
-	"lockstep/internal/access"
-	"lockstep/internal/clientfile"
-	"lockstep/internal/quote"
-	"lockstep/internal/render"
-	"lockstep/internal/suggest"
+	"lockstep/internal/clientconfig"
+	"lockstep/internal/prose"
 	"lockstep/nodes/backup"
 	"lockstep/transport/certs"
 )
@@ -42,7 +42,7 @@ const (
 
 // Usagef returns the error for an invalid command line. The message must begin with the command's name.
 func Usagef(format string, args ...any) error {
-	return suggest.UsageError{Err: fmt.Errorf(format, args...)}
+	return cmdline.UsageError{Err: fmt.Errorf(format, args...)}
 }
 
 // SignalError reports that a signal ended the command early.
@@ -142,7 +142,7 @@ func Report(out Output, err error) int {
 	var code ExitError
 	var signal SignalError
 	var nothing *render.EmptyError
-	var wrong suggest.UsageError
+	var wrong cmdline.UsageError
 	var missing holding.NotFoundError
 	switch {
 	case err == nil:
@@ -159,12 +159,12 @@ func Report(out Output, err error) int {
 		if command, problem, found := strings.Cut(text, ": "); found {
 			text = command + ": " + Message(errors.New(problem))
 		}
-		fmt.Fprintln(out.Stderr, quote.Lines(text))
+		fmt.Fprintln(out.Stderr, prose.EscapeLines(text))
 		return ExitUsage
 	case errors.As(err, &missing):
 		out.Notef("%v", err)
 		if strings.Contains(string(missing), " ") {
-			out.Notef("to run a command line: sh -c %s", quote.Arg(string(missing)))
+			out.Notef("to run a command line: sh -c %s", prose.ShellQuote(string(missing)))
 		}
 		return ExitNotFound
 	case errors.Is(err, holding.ErrNotExecutable):
@@ -172,8 +172,8 @@ func Report(out Output, err error) int {
 		return ExitNotExecutable
 	}
 	out.Notef("%s", render.Lines(Message(err)))
-	if file, is := errors.AsType[*clientfile.Error](err); is { // the first unknown word in a configuration file
-		if near := suggest.Near(file.Word, file.Choices); near != "" {
+	if file, is := errors.AsType[*clientconfig.Error](err); is { // the first unknown word in a configuration file
+		if near := cmdline.Closest(file.Word, file.Choices); near != "" {
 			out.Notef("did you mean %q?", near)
 		}
 	}

@@ -9,8 +9,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/internal/clientfile"
-	"lockstep/internal/locate"
+	"lockstep/internal/clientconfig"
 )
 
 // maxRefusals is how often in a row AtOwner lets one cluster refuse a path that it claims. A range may have left and come back.
@@ -56,7 +55,7 @@ func (conn *Connector) NoteCluster(c *client.Client) {
 // in a federation, it returns failure, the error of the first attempt.
 func (conn *Connector) dialInFederation(ctx context.Context, connections int, failure error) (*client.Client, error) {
 	misdirected := errors.Is(failure, client.ReasonWrongCluster)
-	if conn.Target.Cluster == "" || !misdirected && !errors.As(failure, new(*clientfile.Error)) {
+	if conn.Target.Cluster == "" || !misdirected && !errors.As(failure, new(*clientconfig.Error)) {
 		return nil, failure
 	}
 	usual, other := *conn, *conn
@@ -69,7 +68,7 @@ func (conn *Connector) dialInFederation(ctx context.Context, connections int, fa
 	}
 	found := usual.Locate()
 	other.Target.Transport = found.Transport.Value
-	if found.CA.Value != locate.AsText && found.Cert.Value != locate.AsText && found.Key.Value != locate.AsText {
+	if found.CA.Value != clientconfig.AsText && found.Cert.Value != clientconfig.AsText && found.Key.Value != clientconfig.AsText {
 		other.Target.CA, other.Target.Cert, other.Target.Key = found.CA.Value, found.Cert.Value, found.Key.Value
 	}
 	c, err := other.dial(ctx, connections)

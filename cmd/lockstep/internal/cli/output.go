@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/term"
 
-	"lockstep/internal/render"
+	"lockstep/cmd/internal/render"
 )
 
 // Output holds the streams of a command. Results go to Stdout, and messages for the user to Stderr.

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/internal/render"
+	"lockstep/cmd/internal/render"
 )
 
 // StaleHelp ends the help of commands that have --stale.

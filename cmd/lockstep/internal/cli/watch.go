@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/internal/phrase"
+	"lockstep/internal/prose"
 )
 
 // confirmInterval is how often a watch proves that it is current. An election takes less.
@@ -22,7 +22,7 @@ func Watch(ctx context.Context, c *client.Client, out Output, prefix string, opt
 			switch event.Kind { //nolint:exhaustive // the caller gets all others
 			case client.EventUnconfirmed:
 				if !silent[event.Cluster] {
-					who := cmp.Or(phrase.If(event.Cluster != "", "cluster "+event.Cluster), "the service")
+					who := cmp.Or(prose.If(event.Cluster != "", "cluster "+event.Cluster), "the service")
 					out.Notef("%s has no leader, or does not answer; waiting for it. To see which nodes answer: lockstep status", who)
 				}
 				silent[event.Cluster] = true

@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/locate"
-	"lockstep/internal/render"
-	"lockstep/internal/suggest"
+	"lockstep/internal/clientconfig"
 )
 
 // Command returns the command "lockstep config".
@@ -30,7 +30,7 @@ LOCKSTEP_CONFIG names one file that is read instead of both.`,
   lockstep config --cluster orders -o json
   lockstep config add orders --endpoints 10.0.0.1:7411 --ca ca.pem --cert client.pem --key client-key.pem
   lockstep config use orders`,
-		Args: suggest.NoSubcommand,
+		Args: cmdline.NoSubcommand,
 	}
 	format := render.OutputFlag(cmd)
 	cmd.RunE = func(*cobra.Command, []string) error {
@@ -47,28 +47,28 @@ LOCKSTEP_CONFIG names one file that is read instead of both.`,
 // configuration returns the effective configuration, and the first error that would prevent a connection.
 func configuration(conn *cli.Connector, now time.Time) (render.Config, error) {
 	config := render.Config{Clusters: []render.ConfiguredCluster{}}
-	if all, err := locate.Clusters(conn.Target); err == nil { // otherwise Find reports the error, if it needs the files
+	if all, err := clientconfig.LoadClusters(conn.Target); err == nil { // otherwise Find reports the error, if it needs the files
 		for _, c := range all.All {
 			certificate, _ := cli.CheckCertificate(
-				&locate.Found{CA: locate.Value{Value: c.CA}, Cert: locate.Value{Value: c.Cert}, Key: locate.Value{Value: c.Key}}, now)
+				&clientconfig.Found{CA: clientconfig.Value{Value: c.CA}, Cert: clientconfig.Value{Value: c.Cert}, Key: clientconfig.Value{Value: c.Key}}, now)
 			config.Clusters = append(config.Clusters, render.ConfiguredCluster{
 				Name: c.Name, Default: c.Name == all.Default || len(all.All) == 1,
 				Endpoints: c.Endpoints, Certificate: certificate, From: c.At.String(),
 			})
 		}
 	}
-	found, err := locate.Find(conn.Target)
+	found, err := clientconfig.Find(conn.Target)
 	if err != nil {
 		return config, fmt.Errorf("%w: %w", cli.ErrConfig, err)
 	}
 	certificate, err := cli.CheckCertificate(found, now)
-	flag := func(v locate.Value, name string) locate.Value {
-		if v.From == locate.Option && v.Value != "" {
+	flag := func(v clientconfig.Value, name string) clientconfig.Value {
+		if v.From == clientconfig.Option && v.Value != "" {
 			v.From = name
 		}
 		return v
 	}
-	endpoints := flag(locate.Value{Value: found.Endpoints[0], From: found.EndpointsFrom}, "--endpoints")
+	endpoints := flag(clientconfig.Value{Value: found.Endpoints[0], From: found.EndpointsFrom}, "--endpoints")
 	config.Used = &render.Connection{
 		Cluster: flag(found.Cluster, "--cluster"), Endpoints: render.Endpoints{Value: found.Endpoints, From: endpoints.From},
 		CA: flag(found.CA, "--ca"), Cert: flag(found.Cert, "--cert"), Key: flag(found.Key, "--key"), Certificate: certificate,

@@ -11,11 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/internal/validate"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/clientfile"
-	"lockstep/internal/locate"
-	"lockstep/internal/render"
-	"lockstep/internal/validate"
+	"lockstep/internal/clientconfig"
 )
 
 func addClusterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -46,7 +45,7 @@ func addCluster(conn *cli.Connector, out cli.Output, name string, replace bool) 
 	}
 	request := conn.Target
 	request.Cluster = ""
-	found, err := locate.Given(request)
+	found, err := clientconfig.Given(request)
 	if err != nil {
 		return fmt.Errorf("%w: %w", cli.ErrConfig, err)
 	}
@@ -55,7 +54,7 @@ func addCluster(conn *cli.Connector, out cli.Output, name string, replace bool) 
 			return cli.Usagef("lockstep config add: --endpoints: %w", err)
 		}
 	}
-	if slices.Contains([]string{found.CA.Value, found.Cert.Value, found.Key.Value}, locate.AsText) {
+	if slices.Contains([]string{found.CA.Value, found.Cert.Value, found.Key.Value}, clientconfig.AsText) {
 		return cli.Usagef("lockstep config add: the certificates are given as text: name their files with --ca, --cert and --key")
 	}
 	if _, err := cli.CheckCertificate(found, time.Now()); err != nil {
@@ -63,17 +62,17 @@ func addCluster(conn *cli.Connector, out cli.Output, name string, replace bool) 
 	}
 	before, err := readClusters(conn)
 	if errors.Is(err, fs.ErrPermission) { // a user who may not read the system's file can still have their own
-		before, err = &clientfile.Clusters{}, nil
+		before, err = &clientconfig.Clusters{}, nil
 	}
 	if err != nil {
 		return err
 	}
-	return editFile(conn, out, func(edit *clientfile.Edit) (done string, err error) {
-		err = edit.Put(&clientfile.Cluster{
+	return editFile(conn, out, func(edit *clientconfig.Edit) (done string, err error) {
+		err = edit.Put(&clientconfig.Cluster{
 			Name: name, Endpoints: found.Endpoints, CA: found.CA.Value, Cert: found.Cert.Value, Key: found.Key.Value,
 			Transport: found.Transport.Value, ServerName: found.ServerName.Value, OnlyEndpoints: found.OnlyEndpoints.Value,
 		}, replace)
-		if errors.Is(err, clientfile.ErrExists) {
+		if errors.Is(err, clientconfig.ErrExists) {
 			return "", cli.Usagef("lockstep config add: %w; to replace it: --replace", err)
 		}
 		// Commands that name no cluster must not change their meaning.
@@ -104,7 +103,7 @@ func useClusterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 			if _, err := all.Choose(args[0]); err != nil {
 				return fmt.Errorf("%w: %w", cli.ErrConfig, err)
 			}
-			return editFile(conn, out, func(edit *clientfile.Edit) (string, error) {
+			return editFile(conn, out, func(edit *clientconfig.Edit) (string, error) {
 				edit.SetDefault(args[0])
 				return fmt.Sprintf("The default cluster is now %s.", args[0]), nil
 			})
@@ -113,10 +112,10 @@ func useClusterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 }
 
 // readClusters reads the configuration files. A file that does not exist has no cluster.
-func readClusters(conn *cli.Connector) (*clientfile.Clusters, error) {
-	all, err := locate.Clusters(conn.Target)
+func readClusters(conn *cli.Connector) (*clientconfig.Clusters, error) {
+	all, err := clientconfig.LoadClusters(conn.Target)
 	if errors.Is(err, fs.ErrNotExist) {
-		return &clientfile.Clusters{}, nil
+		return &clientconfig.Clusters{}, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", cli.ErrConfig, err)
@@ -125,12 +124,12 @@ func readClusters(conn *cli.Connector) (*clientfile.Clusters, error) {
 }
 
 // editFile applies change to the configuration file, and prints the summary that it returns.
-func editFile(conn *cli.Connector, out cli.Output, change func(*clientfile.Edit) (done string, err error)) error {
-	name := cmp.Or(conn.Target.ConfigFile, os.Getenv(locate.EnvConfig), clientfile.User())
+func editFile(conn *cli.Connector, out cli.Output, change func(*clientconfig.Edit) (done string, err error)) error {
+	name := cmp.Or(conn.Target.ConfigFile, os.Getenv(clientconfig.EnvConfig), clientconfig.UserFile())
 	if name == "" {
 		return cli.Usagef("lockstep config: this user has no home directory: specify the file with --config")
 	}
-	edit, err := clientfile.Change(name)
+	edit, err := clientconfig.Change(name)
 	if err != nil {
 		return fmt.Errorf("%w: %w", cli.ErrConfig, err)
 	}

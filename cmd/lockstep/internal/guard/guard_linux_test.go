@@ -276,7 +276,7 @@ func TestEarlierClockDecides(t *testing.T) {
 
 // A process that relies on the locks ends with the command, although it becomes a daemon.
 func TestProcessThatStaysEndsWithTheCommand(t *testing.T) {
-	testenv.Program(t, "setsid")
+	testenv.Binary(t, "setsid")
 	for _, keep := range []bool{false, true} {
 		p, out := shell(t, long, `setsid sh -c 'echo $$; exec sleep 600' & sleep 0.5; exit 3`)
 		daemon := child(t, out)
@@ -292,7 +292,7 @@ func TestProcessThatStaysEndsWithTheCommand(t *testing.T) {
 
 // A daemon keeps the command's environment, and does not belong to the command.
 func TestDaemonDoesNotBelongToTheCommand(t *testing.T) {
-	testenv.Program(t, "setsid")
+	testenv.Binary(t, "setsid")
 	p, out := shell(t, long, `sh -c 'setsid sh -c "echo \$\$; exec sleep 600" >&3 &' 3>&1; sleep 600 & echo $!; wait`)
 	one, other := child(t, out), child(t, out)
 	defer func() {
@@ -322,7 +322,7 @@ func TestCommandThatEndedInTimeIsNotOverdue(t *testing.T) {
 
 // The parent dies of the request to stop. Its child has a session of its own, and goes on.
 func TestProcessThatWasToldToStopIsNoDaemon(t *testing.T) {
-	testenv.Program(t, "setsid")
+	testenv.Binary(t, "setsid")
 	for name, tell := range map[string]func(*Process, syscall.Signal){"by lockstep": (*Process).Signal, "by its caller": (*Process).Relay} {
 		t.Run(name, func(t *testing.T) {
 			p, out := shell(t, long, `setsid sh -c 'trap "" TERM; echo $$; exec sleep 60' & wait`)
@@ -335,7 +335,7 @@ func TestProcessThatWasToldToStopIsNoDaemon(t *testing.T) {
 }
 
 func TestKillDaemons(t *testing.T) {
-	testenv.Program(t, "setsid")
+	testenv.Binary(t, "setsid")
 	for name, stop := range map[string]func(*Process){
 		"the first process dies": func(p *Process) { _ = syscall.Kill(p.command.first, syscall.SIGKILL) },
 		"the deadline passes":    func(p *Process) { p.Renew(time.Now()) },

@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/demo"
-	"lockstep/internal/render"
 )
 
 const demoHints = `  lockstep page                               # see it in a browser

@@ -9,8 +9,8 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/inspect"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/render"
 )
 
 func explainCommand(conn *cli.Connector, out cli.Output) *cobra.Command {

@@ -11,10 +11,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"lockstep/client/admin"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/render"
-	"lockstep/internal/span"
-	"lockstep/internal/suggest"
 )
 
 // historyActions returns the audit log's actions. Importing them would link the server, so a test
@@ -72,7 +71,7 @@ Without --action, it shows all except session-opened and session-ended.`,
 		for _, action := range q.Actions {
 			if !slices.Contains(actions, action) {
 				return cli.Usagef("lockstep history: --action: unknown action %s%s; choose from: %s",
-					cli.Quote(action), suggest.Ask(action, actions), strings.Join(actions, ", "))
+					cli.Quote(action), cmdline.DidYouMean(action, actions), strings.Join(actions, ", "))
 			}
 		}
 		if len(q.Actions) == 0 {
@@ -141,7 +140,7 @@ func (m *sinceFlag) Set(s string) error {
 			return nil
 		}
 	}
-	age, err := span.Parse(s)
+	age, err := cmdline.ParseDuration(s)
 	if err != nil || age <= 0 {
 		return fmt.Errorf("%s is not a time in the past: want an age such as 90m, 24h or 7d, or a date such as 2006-01-02", cli.Quote(s))
 	}

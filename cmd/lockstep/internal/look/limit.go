@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/render"
 )
 
 // terminalLimit is how many items a table on a terminal has by default.

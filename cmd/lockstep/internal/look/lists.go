@@ -7,9 +7,9 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/inspect"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
-	"lockstep/internal/render"
 )
 
 func locksCommand(conn *cli.Connector, out cli.Output) *cobra.Command {

@@ -10,8 +10,8 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/locate"
-	"lockstep/internal/loopback"
+	"lockstep/gateway/loopback"
+	"lockstep/internal/clientconfig"
 	"lockstep/transport/certs"
 )
 
@@ -63,7 +63,7 @@ func servePage(ctx context.Context, conn *cli.Connector, out cli.Output, port ui
 }
 
 // addressesOf returns the configured addresses and, unless the client must stay behind a proxy, those of the other members.
-func addressesOf(c *client.Client, found *locate.Found) []string {
+func addressesOf(c *client.Client, found *clientconfig.Found) []string {
 	addresses := slices.Clone(found.Endpoints)
 	for _, m := range c.Home().Members() {
 		if found.OnlyEndpoints.Value != "true" && !slices.Contains(addresses, m.Address) {
@@ -74,7 +74,7 @@ func addressesOf(c *client.Client, found *locate.Found) []string {
 }
 
 // credentialsOf reads the certificates, which may have been renewed.
-func credentialsOf(found *locate.Found) (*certs.Credentials, error) {
+func credentialsOf(found *clientconfig.Found) (*certs.Credentials, error) {
 	files, err := found.Read()
 	if err != nil {
 		return nil, err

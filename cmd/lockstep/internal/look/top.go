@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/cmd/lockstep/internal/top"
-	"lockstep/internal/render"
 )
 
 const (

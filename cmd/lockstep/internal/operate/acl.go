@@ -13,12 +13,12 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/cmd/internal/access"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/access"
 	"lockstep/internal/configfile"
-	"lockstep/internal/quote"
-	"lockstep/internal/render"
-	"lockstep/internal/suggest"
+	"lockstep/internal/prose"
 )
 
 var (
@@ -64,7 +64,7 @@ it. If you are not an operator, you see only the rules that apply to you.`,
   lockstep acl test team-b acquire /team-a/deploy
   lockstep acl usage                      # who uses how much
   lockstep acl -o yaml > rights.yaml; vi rights.yaml; lockstep acl load rights.yaml --dry-run`,
-		Args: suggest.NoSubcommand,
+		Args: cmdline.NoSubcommand,
 	}
 	listACL(conn, out, cmd)
 	list := &cobra.Command{
@@ -147,7 +147,7 @@ allow. To prepare all rules first and set them at once: lockstep acl load --help
 		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
 			if len(now.Rules) == 0 && (rule.Path != "/" || rule.Rights&admin.RightAdmin == 0) {
 				return admin.ACL{}, fmt.Errorf("%w; first name an operator, such as yourself: lockstep acl allow %s / admin",
-					errFirstRule, quote.Arg(now.Principal))
+					errFirstRule, prose.ShellQuote(now.Principal))
 			}
 			return access.Allow(now.ACL, rule), nil
 		})

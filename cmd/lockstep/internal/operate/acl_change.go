@@ -9,10 +9,10 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/cmd/internal/access"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/access"
-	"lockstep/internal/render"
-	"lockstep/internal/suggest"
 )
 
 // aclEdit returns the list that a cluster should have. A usage error says that the list lacks what should be removed.
@@ -94,7 +94,7 @@ func (a *aclChange) plan(ctx context.Context, c *client.Cluster) error {
 		}
 	}
 	next, err := a.edit(now)
-	if errors.As(err, new(suggest.UsageError)) { // another cluster may have it
+	if errors.As(err, new(cmdline.UsageError)) { // another cluster may have it
 		a.absent, next = err, now.ACL
 	} else if err != nil {
 		return err

@@ -9,9 +9,9 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
-	"lockstep/internal/render"
 )
 
 // nodePrefix is the prefix of the principals of nodes.

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client/admin"
+	"lockstep/cmd/internal/access"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/access"
 )
 
 func quotaCommand(conn *cli.Connector, out cli.Output) *cobra.Command {

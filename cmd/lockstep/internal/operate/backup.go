@@ -12,11 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client/admin"
+	"lockstep/cmd/internal/backups"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/backups"
-	"lockstep/internal/phrase"
-	"lockstep/internal/render"
-	"lockstep/internal/suggest"
+	"lockstep/internal/prose"
 )
 
 func backupCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -31,7 +31,7 @@ configuration.
 
 To inspect or restore a backup, or to back up a stopped node, use "lockstepd backup".`,
 		Example: `  lockstep backup save /var/backups/lockstep/`,
-		Args:    suggest.NoSubcommand,
+		Args:    cmdline.NoSubcommand,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(saveCommand(conn, out))
@@ -134,9 +134,9 @@ func (p *progressWriter) Write(data []byte) (int, error) {
 	if now := time.Now(); now.Sub(p.began) >= every && now.Sub(p.printed) >= every {
 		p.printed = now
 		if p.terminal {
-			fmt.Fprintf(p.out.Stderr, "\r%s ", phrase.Size(p.bytes))
+			fmt.Fprintf(p.out.Stderr, "\r%s ", prose.Size(p.bytes))
 		} else {
-			p.out.Notef("backup in progress: %s so far", phrase.Size(p.bytes))
+			p.out.Notef("backup in progress: %s so far", prose.Size(p.bytes))
 		}
 	}
 	return n, err

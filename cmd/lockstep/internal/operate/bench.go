@@ -13,11 +13,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/bench"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/locate"
-	"lockstep/internal/procgroup"
-	"lockstep/internal/render"
+	"lockstep/internal/clientconfig"
+	"lockstep/internal/launch"
 )
 
 // startTimeout bounds how long a cluster started for a measurement may take to elect a leader.
@@ -131,10 +131,10 @@ func startCluster(ctx context.Context, conn *cli.Connector, out cli.Output, bina
 		_ = log.Close()
 		_ = os.RemoveAll(dir)
 	}
-	conn.Target = locate.Request{
+	conn.Target = clientconfig.Request{
 		DataDir: data, Cluster: conn.Target.Cluster, ConfigFile: conn.Target.ConfigFile, Transport: conn.Target.Transport,
 	}
-	for _, name := range []string{locate.EnvEndpoints, locate.EnvCA, locate.EnvCert, locate.EnvKey} {
+	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey} {
 		_ = os.Unsetenv(name) // they point to another cluster
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
@@ -153,12 +153,12 @@ func startCluster(ctx context.Context, conn *cli.Connector, out cli.Output, bina
 }
 
 // startDaemon starts a development cluster that does not outlive this process.
-func startDaemon(binary, data string, log *os.File) (*procgroup.Process, error) {
+func startDaemon(binary, data string, log *os.File) (*launch.Process, error) {
 	path, err := exec.LookPath(binary)
 	if err != nil && !errors.Is(err, exec.ErrDot) {
 		return nil, err
 	}
-	return procgroup.Run(procgroup.Program{
+	return launch.StartProcess(launch.Command{
 		Path: path, Args: []string{"dev", "--data", data}, Line: func(line []byte) { _, _ = log.Write(line) },
 	})
 }

@@ -10,9 +10,9 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/render"
-	"lockstep/internal/suggest"
 )
 
 var (
@@ -51,7 +51,7 @@ refuses the change.`,
   lockstep members replace n3                       # it returns with a new disk
   lockstep members replace n3 n6 10.0.0.6:7411      # it never returns
   lockstep members -o json | jq -r '.members[] | select(.leader) | .node'`,
-		Args: suggest.NoSubcommand,
+		Args: cmdline.NoSubcommand,
 	}
 	listMembers(conn, out, cmd)
 	list := &cobra.Command{

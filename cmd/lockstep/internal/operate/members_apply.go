@@ -13,9 +13,9 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/internal/validate"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/render"
-	"lockstep/internal/validate"
 )
 
 // probeTimeout is how long a member that the leader does not reach may take to say whether its disk is empty.

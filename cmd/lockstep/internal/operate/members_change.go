@@ -9,9 +9,9 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/internal/validate"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/render"
-	"lockstep/internal/validate"
 )
 
 const waitHelp = `

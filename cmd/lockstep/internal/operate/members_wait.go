@@ -13,8 +13,8 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/render"
 )
 
 // goal is the state of a member that a command waits for. reached is the format of the final message, with %s for the

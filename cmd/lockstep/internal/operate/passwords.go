@@ -12,12 +12,12 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/cmd/internal/access"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/access"
 	"lockstep/internal/configfile"
-	"lockstep/internal/quote"
-	"lockstep/internal/render"
-	"lockstep/internal/suggest"
+	"lockstep/internal/prose"
 	"lockstep/transport/password"
 )
 
@@ -35,7 +35,7 @@ only a hash, so a password cannot be shown again. Its ID is public: the 12 digit
   lockstep passwords issue ci --expires 90d
   lockstep passwords
   lockstep passwords revoke 3f9a0c51d27e`,
-		Args: suggest.NoSubcommand,
+		Args: cmdline.NoSubcommand,
 	}
 	list := &cobra.Command{
 		Use: "list [PRINCIPAL]", Short: "List the passwords, or those of one principal",
@@ -104,7 +104,7 @@ then only replaces the limits. To generate such a file:
 			result := render.NewPassword(p, list, time.Now())
 			result.Text = text
 			if cli.IsTerminal(out.Stderr) {
-				out.Notef("the password of %s has the ID %s. Save it now: it cannot be shown again.", quote.Arg(p.Principal), p.ID)
+				out.Notef("the password of %s has the ID %s. Save it now: it cannot be shown again.", prose.ShellQuote(p.Principal), p.ID)
 			}
 			adviseOnPassword(out, p, list)
 			return errors.Join(render.WritePassword(out.Stdout, *format, result), e.err())
@@ -147,7 +147,7 @@ func copyPassword(ctx context.Context, e *everywhere, source int, id string) {
 
 // adviseOnPassword warns if a new password grants more or less than the operator may expect.
 func adviseOnPassword(out cli.Output, p admin.Password, list admin.ACL) {
-	who := quote.Arg(p.Principal)
+	who := prose.ShellQuote(p.Principal)
 	switch of := access.List(list).Of(p.Principal); {
 	case access.RevokesPassword(list, p):
 		out.Notef("this password does not work, because it was first issued before the date of a revocation of %s. "+
@@ -260,7 +260,7 @@ func changePassword(
 // printAffectedPasswords names the passwords that a new list revokes with the certificates of their principals, or accepts again.
 func printAffectedPasswords(out cli.Output, now *admin.Access, next admin.ACL) {
 	for _, p := range now.Passwords {
-		which := fmt.Sprintf("the password %s of %s", p.ID, quote.Text(p.Principal))
+		which := fmt.Sprintf("the password %s of %s", p.ID, prose.Escape(p.Principal))
 		switch before, after := access.RevokesPassword(now.ACL, p), access.RevokesPassword(next, p); {
 		case after && !before:
 			out.Notef("this change also revokes %s.", which)

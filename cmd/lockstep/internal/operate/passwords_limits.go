@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client/admin"
+	"lockstep/cmd/internal/cmdline"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/span"
 )
 
 // passwordFlags are the limits of a password on a command line.
@@ -69,7 +69,7 @@ func (f *passwordFlags) edit(now time.Time) (func(*admin.PasswordLimits), error)
 
 // parseExpiry parses a duration from now, a date or a time. It returns the zero time for invalid input.
 func parseExpiry(text string, now time.Time) time.Time {
-	if d, err := span.Parse(text); err == nil {
+	if d, err := cmdline.ParseDuration(text); err == nil {
 		return now.Add(d)
 	}
 	if day, err := time.Parse(time.DateOnly, text); err == nil {

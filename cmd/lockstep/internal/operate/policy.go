@@ -10,9 +10,9 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
-	"lockstep/internal/render"
 )
 
 type policyFlags struct {

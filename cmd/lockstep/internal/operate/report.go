@@ -19,10 +19,10 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/configfile"
-	"lockstep/internal/phrase"
-	"lockstep/internal/render"
+	"lockstep/internal/prose"
 )
 
 // maxNodeReport exceeds the size of any report that a node sends.
@@ -90,7 +90,7 @@ Exit codes: 0 at least one node has sent its report, 69 none has, 77 you are not
 			return render.Document(out.Stdout, *format, saved)
 		}
 		return render.Fprintf(out.Stdout, "Saved %s (%s).\nIt has no secrets or values, but it names locks, clients and hosts.\n",
-			file, phrase.Size(saved.Bytes))
+			file, prose.Size(saved.Bytes))
 	}
 	return cmd
 }

@@ -9,10 +9,10 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/client/federation"
+	"lockstep/client/admin/federation"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/render"
-	"lockstep/internal/suggest"
 )
 
 func routesCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -42,7 +42,7 @@ Exit codes: 0 success; 69 a cluster does not answer or is not confirmed, or a ra
 			if strings.HasPrefix(cli.OptionalArg(args, 0), "/") {
 				return cli.PrefixArg(cmd, args)
 			}
-			return suggest.NoSubcommand(cmd, args)
+			return cmdline.NoSubcommand(cmd, args)
 		},
 	}
 	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {

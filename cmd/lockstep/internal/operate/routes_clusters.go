@@ -8,11 +8,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client/admin"
-	"lockstep/client/federation"
+	"lockstep/client/admin/federation"
+	"lockstep/cmd/internal/access"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/internal/validate"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/access"
-	"lockstep/internal/render"
-	"lockstep/internal/validate"
 )
 
 // errMaybeNotFirst is returned by init for a cluster whose federation may exist already.

@@ -11,12 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/client/federation"
+	"lockstep/api/routes"
+	"lockstep/client/admin/federation"
 	"lockstep/client/inspect"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/engine/routes"
-	"lockstep/internal/phrase"
-	"lockstep/internal/render"
+	"lockstep/internal/prose"
 )
 
 const moveHelp = `
@@ -159,7 +159,7 @@ func (r *routesRun) move(ctx context.Context, opts *federation.MoveOptions, run 
 		}
 	}
 	if err != nil && ctx.Err() != nil { // after a signal, nobody else prints the error
-		r.out.Notef("interrupted after %s (%s); repeat the command to go on", phrase.Count(len(p.result.Steps), "step"), cli.Message(err))
+		r.out.Notef("interrupted after %s (%s); repeat the command to go on", prose.Count(len(p.result.Steps), "step"), cli.Message(err))
 	}
 	return errors.Join(err, written)
 }
@@ -197,7 +197,7 @@ func (p *moveProgress) note(s federation.Step) {
 		}
 	case federation.PhaseDraining:
 		if len(s.State.Locks) > 0 {
-			p.sometimes("%s: waiting for %s in use, such as %s", s.Range.String(), phrase.Count(s.State.Busy, "lock"), s.State.Locks[0].Path)
+			p.sometimes("%s: waiting for %s in use, such as %s", s.Range.String(), prose.Count(s.State.Busy, "lock"), s.State.Locks[0].Path)
 		}
 	case federation.PhaseCopying:
 		p.sometimes("%s: copied %d of %d values", s.Range.String(), s.Copied, s.State.Values)

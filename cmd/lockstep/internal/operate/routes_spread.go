@@ -5,11 +5,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/api/routes"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/engine/routes"
-	"lockstep/internal/phrase"
-	"lockstep/internal/quote"
-	"lockstep/internal/render"
+	"lockstep/internal/prose"
 )
 
 // spreadSample bounds the locks that spread looks at.
@@ -79,7 +78,7 @@ func (r *routesRun) explainSpread(ctx context.Context, namespace string) error {
 	if r.format != render.Table {
 		return render.Document(r.out.Stdout, r.format, map[string]any{"dry_run": true, "sampled_locks": locks, "used_slots": len(slots)})
 	}
-	return render.Fprintf(r.out.Stdout, spreadEffects, namespace, phrase.Count(locks, "lock"), len(slots), routes.Slots, quote.Arg(namespace))
+	return render.Fprintf(r.out.Stdout, spreadEffects, namespace, prose.Count(locks, "lock"), len(slots), routes.Slots, prose.ShellQuote(namespace))
 }
 
 // namespaceArg checks that the first argument, if any, can be a range with this many slots.

@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/internal/launch"
-	"lockstep/internal/render"
 )
 
 func statusCommand(conn *cli.Connector, out cli.Output) *cobra.Command {

@@ -8,10 +8,10 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/client/federation"
+	"lockstep/client/admin/federation"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
-	"lockstep/internal/render"
 )
 
 // federationStatus asks the other clusters of c's federation. timeout bounds the wait for each node.

@@ -9,9 +9,9 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/client/federation"
+	"lockstep/client/admin/federation"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/render"
 )
 
 // Owners returns the clusters that may have locks at or below a prefix: the one that serves it, or else all.

@@ -12,8 +12,8 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/render"
 )
 
 // StatusTimeout is the default wait for the status of one node, or for the list of members.

@@ -7,8 +7,8 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/inspect"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/render"
 )
 
 // largestPage is the most items that a node sends in one answer.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/quote"
-	"lockstep/internal/render"
+	"lockstep/internal/prose"
 )
 
 // Report prints each item and a summary, and returns the error of the command. stopped is the result of Release or Clear.
@@ -91,6 +91,6 @@ func (c *Change) summarize(counts map[Outcome]int) {
 		c.Out.Notef("holders that were asked may still hold their locks; if they are gone, add --now")
 	}
 	if c.newer > 0 {
-		c.Out.Notef("grants that were made after the listing stay: %d; to see them: lockstep locks %s", c.newer, quote.Arg(c.Path))
+		c.Out.Notef("grants that were made after the listing stay: %d; to see them: lockstep locks %s", c.newer, prose.ShellQuote(c.Path))
 	}
 }

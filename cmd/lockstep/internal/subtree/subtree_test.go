@@ -18,8 +18,8 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/clienttest"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/render"
 	"lockstep/nodes/nodestest"
 )
 

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
-	"lockstep/internal/render"
 )
 
 // clusterTimeout bounds how long one cluster of a federation delays the sample of all. It leaves time after the wait for a silent node.

@@ -8,7 +8,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/inspect"
-	"lockstep/internal/render"
+	"lockstep/cmd/internal/render"
 )
 
 // maxRows is how many locks and sessions a sample has for each order. They fill a tall screen.

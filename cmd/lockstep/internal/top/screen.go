@@ -12,7 +12,7 @@ import (
 	tea "charm.land/bubbletea/v2"
 
 	"lockstep/client"
-	"lockstep/internal/render"
+	"lockstep/cmd/internal/render"
 )
 
 // sampleTimeout bounds the time for one sample.

@@ -16,7 +16,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/clienttest"
-	"lockstep/internal/render"
+	"lockstep/cmd/internal/render"
 	"lockstep/nodes/nodestest"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/socket"
-	"lockstep/internal/render"
 )
 
 func convertCommand(out cli.Output) *cobra.Command {

@@ -10,7 +10,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/socket"
-	"lockstep/internal/locate"
+	"lockstep/internal/clientconfig"
 )
 
 // Only the caller of environment sets the variables that describe locks. Everything else, such as
@@ -29,11 +29,11 @@ func TestEnvironmentReplacesLockVariables(t *testing.T) {
 		{"LOCKSTEP_FLOOR_100", false},
 		{"LOCKSTEP_MODE", false},
 		{"LOCKSTEP_PERMIT", false},
-		{locate.EnvEndpoints, true},
-		{locate.EnvCA, true},
-		{locate.EnvCert, true},
-		{locate.EnvKey, true},
-		{locate.EnvData, true},
+		{clientconfig.EnvEndpoints, true},
+		{clientconfig.EnvCA, true},
+		{clientconfig.EnvCert, true},
+		{clientconfig.EnvKey, true},
+		{clientconfig.EnvData, true},
 		{"LOCKSTEP_PATHS", true},
 		{"LOCKSTEP_TOKEN_FILE", true},
 		{"MY_LOCKSTEP_TOKEN", true},

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"lockstep/cmd/internal/cmdline"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/suggest"
 )
 
 // flockFlags maps flags of flock(1) to those of lockstep lock.
@@ -18,7 +18,7 @@ var flockFlags = map[string]string{"n": "try", "s": "shared", "w": "wait"}
 func unknownFlag(cmd *cobra.Command, err error) error {
 	unknown, is := errors.AsType[*pflag.NotExistError](err)
 	if !is {
-		return suggest.FlagError(cmd, err)
+		return cmdline.FlagError(cmd, err)
 	}
 	if before := cmd.Flags().Args(); len(before) > 1 && !strings.HasPrefix(before[1], "/") {
 		return cli.Usagef("%s: write -- before the command: %s %s -- %s ...", cmd.CommandPath(), cmd.CommandPath(), before[0], before[1])
@@ -28,5 +28,5 @@ func unknownFlag(cmd *cobra.Command, err error) error {
 		return cli.Usagef("%s: no such flag: -%s (did you mean %q?); %s --help lists all flags",
 			cmd.CommandPath(), name, "--"+known, cmd.CommandPath())
 	}
-	return suggest.FlagError(cmd, err)
+	return cmdline.FlagError(cmd, err)
 }

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"lockstep/client"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
-	"lockstep/internal/render"
 )
 
 // followValue prints the value of a lock, and then each change, until ctx ends.

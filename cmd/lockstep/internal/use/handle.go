@@ -13,11 +13,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/socket"
 	"lockstep/internal/configfile"
-	"lockstep/internal/quote"
-	"lockstep/internal/render"
+	"lockstep/internal/prose"
 )
 
 // handleVariable names the handle that renew and release use if none is given.
@@ -179,11 +179,11 @@ func writeAcquired(out cli.Output, format render.Format, got acquired, inFile, e
 	var text strings.Builder
 	switch {
 	case env:
-		fmt.Fprintf(&text, "%s=%s\n", handleVariable, quote.Arg(got.Handle))
+		fmt.Fprintf(&text, "%s=%s\n", handleVariable, prose.ShellQuote(got.Handle))
 		for i, l := range got.Locks {
 			suffix := socket.VariableSuffix(i)
 			fmt.Fprintf(&text, "LOCKSTEP_PATH%s=%s\nLOCKSTEP_TOKEN%s=%v\nLOCKSTEP_FLOOR%s=%v\n",
-				suffix, quote.Arg(l.Path), suffix, l.Token, suffix, l.Floor)
+				suffix, prose.ShellQuote(l.Path), suffix, l.Token, suffix, l.Floor)
 		}
 	case format != render.Table:
 		return render.Document(out.Stdout, format, got)

@@ -12,7 +12,7 @@ import (
 	"lockstep/client/members"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/guard"
-	"lockstep/internal/quote"
+	"lockstep/internal/prose"
 )
 
 // nameSlack is how much longer than its TTL the session of a crashed member may keep the name, as during a change of leader.
@@ -68,7 +68,7 @@ exits with 0 by itself stays listed meanwhile, for at most --ttl. Any other end 
 			f.value, f.began = []byte(as), time.Now()
 			err = runLocked(cmd.Context(), conn, out, []client.LockRequest{{Path: at}}, args[2:], f)
 			if errors.As(err, new(conflict)) {
-				hint := "give each process its own NAME; after a restore, an old session keeps it for minutes: lockstep explain " + quote.Arg(at)
+				hint := "give each process its own NAME; after a restore, an old session keeps it for minutes: lockstep explain " + prose.ShellQuote(at)
 				return &cli.Error{Text: at + ": " + members.ErrNameInUse.Error(), Code: cli.ExitNotAcquired, Hint: hint}
 			}
 			return err
@@ -108,5 +108,5 @@ func (j *job) leaveGroup(ctx context.Context) {
 }
 
 func (j *job) frozenHint() string {
-	return "the group may be frozen; see: lockstep explain " + quote.Arg(lockpath.Parent(j.held[0].Path())+"/.gate")
+	return "the group may be frozen; see: lockstep explain " + prose.ShellQuote(lockpath.Parent(j.held[0].Path())+"/.gate")
 }

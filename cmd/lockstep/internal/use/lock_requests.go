@@ -7,7 +7,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/quote"
+	"lockstep/internal/prose"
 )
 
 // lockRequests parses the paths to lock. Each may have a prefix with a mode or permits, such as "shared:". That is
@@ -31,7 +31,7 @@ func lockRequests(out cli.Output, command string, args []string) ([]client.LockR
 		if path, how := cutModeSuffix(args[i]); how != "" && w.Path == args[i] {
 			out.Notef("%s is the full name of this lock: the suffix %s is not a mode; "+
 				"to lock %s in that mode: %s; to silence this message, write the mode before the name, such as %s",
-				w.Path, how, path, quote.Arg(how+":"+path), quote.Arg("X:"+w.Path))
+				w.Path, how, path, prose.ShellQuote(how+":"+path), prose.ShellQuote("X:"+w.Path))
 		}
 	}
 	return all, nil

@@ -11,7 +11,7 @@ import (
 	"lockstep/client/once"
 	"lockstep/client/once/schedule"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/quote"
+	"lockstep/internal/prose"
 )
 
 const (
@@ -90,7 +90,7 @@ func usesUTC(now time.Time) bool {
 func (f *lockFlags) chooseScheduledTick() error {
 	s, err := schedule.Parse(f.once.schedule, f.once.zone, f.began)
 	if err != nil {
-		return cli.Usagef("lockstep lock: --once-per %s: %w", quote.Arg(f.once.schedule), err)
+		return cli.Usagef("lockstep lock: --once-per %s: %w", prose.ShellQuote(f.once.schedule), err)
 	}
 	f.once.at = s.Nearest(f.began)
 	f.once.id = schedule.ID(f.once.at)
@@ -108,7 +108,7 @@ func runOnce(ctx context.Context, conn *cli.Connector, out cli.Output, locks []c
 		err := runLocked(ctx, conn, out, locks, command, f)
 		over := time.Until(deadline) <= outagePause
 		if ctx.Err() == nil && (errors.Is(err, client.ErrTimeout) || over && errors.Is(err, client.ErrUnavailable)) {
-			out.Notef("the tick %s has not run on this host; to see what has run: lockstep get %s", f.once.id, quote.Arg(locks[0].Path))
+			out.Notef("the tick %s has not run on this host; to see what has run: lockstep get %s", f.once.id, prose.ShellQuote(locks[0].Path))
 		}
 		if !isOutage(err) || ctx.Err() != nil || over {
 			return err

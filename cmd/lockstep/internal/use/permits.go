@@ -10,7 +10,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/internal/quote"
+	"lockstep/internal/prose"
 )
 
 const (
@@ -60,7 +60,7 @@ func permitNumbers(
 		done := func() {}
 		if !f.skip || isInteractive(out) {
 			done = showProgress(out, cli.EndTimeout,
-				"waiting for the number of a permit, which an earlier holder still has: lockstep locks "+quote.Arg(l.Path))
+				"waiting for the number of a permit, which an earlier holder still has: lockstep locks "+prose.ShellQuote(l.Path))
 		}
 		numbers, err := takeNumbers(ctx, c, all.Session(), l, options)
 		done()

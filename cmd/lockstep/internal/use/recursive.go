@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/subtree"
-	"lockstep/internal/render"
 )
 
 // recursiveFlags are the flags of a command that can change a whole subtree.

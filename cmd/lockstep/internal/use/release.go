@@ -13,10 +13,10 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/inspect"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/cmd/lockstep/internal/subtree"
-	"lockstep/internal/render"
 )
 
 type releaseFlags struct {

@@ -10,11 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/cmd/lockstep/internal/subtree"
-	"lockstep/internal/quote"
-	"lockstep/internal/render"
+	"lockstep/internal/prose"
 )
 
 // errWriteHeld is returned together with client.ErrHeld when a value could not be written.
@@ -62,7 +62,7 @@ error. After a long one, it may skip to the present value.` + cli.StaleHelp,
 		case answer.Value != nil:
 			err = printData(out.Stdout, answer.Value.Data)
 		default:
-			out.Notef("%s has no value; to set one: lockstep set %s VALUE", args[0], quote.Arg(args[0]))
+			out.Notef("%s has no value; to set one: lockstep set %s VALUE", args[0], prose.ShellQuote(args[0]))
 		}
 		if err == nil && answer.Value == nil {
 			return cli.ExitError(cli.ExitFailure)
@@ -81,7 +81,7 @@ error. After a long one, it may skip to the present value.` + cli.StaleHelp,
 // printData writes the value, and a newline if it does not end with one.
 func printData(w io.Writer, data []byte) error {
 	if cli.IsTerminal(w) { // programs get the raw value
-		data = []byte(quote.Lines(string(data)))
+		data = []byte(prose.EscapeLines(string(data)))
 	}
 	if len(data) > 0 && data[len(data)-1] != '\n' {
 		data = append(data, '\n')

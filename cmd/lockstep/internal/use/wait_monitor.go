@@ -13,9 +13,9 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/inspect"
+	"lockstep/cmd/internal/render"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/socket"
-	"lockstep/internal/render"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/internal/fair"
+	"lockstep/internal/ratelimit"
 	"lockstep/transport/secure"
 )
 
@@ -17,7 +17,7 @@ type limitListener struct {
 	most int
 
 	mu   sync.Mutex
-	open fair.Lobby[netip.Prefix]
+	open ratelimit.Lobby[netip.Prefix]
 }
 
 type conn struct {

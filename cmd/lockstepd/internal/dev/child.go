@@ -11,7 +11,6 @@ import (
 
 	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/internal/launch"
-	"lockstep/internal/procgroup"
 )
 
 const (
@@ -36,7 +35,7 @@ type child struct {
 	say func(format string, args ...any)
 
 	mu      sync.Mutex
-	process *procgroup.Process
+	process *launch.Process
 }
 
 // supervise runs the child, and restarts it whenever it ends, until ctx ends. Then it waits for the
@@ -87,7 +86,7 @@ func (c *child) runOnce(ctx context.Context) (exits.Code, error) {
 		c.mu.Unlock()
 		return exits.OK, nil //nolint:nilerr // it was told to stop
 	}
-	process, err := procgroup.Run(procgroup.Program{Path: c.path, Args: c.args, Line: c.output.line})
+	process, err := launch.StartProcess(launch.Command{Path: c.path, Args: c.args, Line: c.output.line})
 	c.process = process
 	c.mu.Unlock()
 	if err != nil {

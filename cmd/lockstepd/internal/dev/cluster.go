@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"time"
 
+	"lockstep/internal/clientconfig"
 	"lockstep/internal/launch"
-	"lockstep/internal/locate"
 )
 
 const (
@@ -287,7 +287,7 @@ func (c *cluster) banner(h Health, took time.Duration) string {
 	}
 	where := ""
 	// Without a flag, a configuration file or a variable may lead to another cluster.
-	if found, err := locate.Find(locate.Request{}); filepath.Clean(c.layout.Root) != "data" || err != nil || found.DataDir != "data" {
+	if found, err := clientconfig.Find(clientconfig.Request{}); filepath.Clean(c.layout.Root) != "data" || err != nil || found.DataDir != "data" {
 		where = " --data " + c.layout.Root
 	}
 	fmt.Fprintf(&b, "Try, in another terminal:\n"+

@@ -20,10 +20,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/cmd/internal/settings"
 	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/internal/clientconfig"
 	"lockstep/internal/launch"
-	"lockstep/internal/locate"
-	"lockstep/internal/settings"
 )
 
 // The test binary acts as lockstepd. It prints its process ID and exits with the code in the file
@@ -121,16 +121,16 @@ func (w *world) end(t *testing.T) error {
 // The suggested commands reach this cluster, even if a configuration file names another one.
 func TestBannerLeadsToThisCluster(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for _, name := range []string{locate.EnvEndpoints, locate.EnvCA, locate.EnvCert, locate.EnvKey, locate.EnvData, locate.EnvCluster} {
+	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey, clientconfig.EnvData, clientconfig.EnvCluster} {
 		t.Setenv(name, "")
 	}
-	t.Setenv(locate.EnvConfig, os.DevNull)
+	t.Setenv(clientconfig.EnvConfig, os.DevNull)
 	require.NoError(t, os.MkdirAll("data/client", 0o700))
 	require.NoError(t, os.WriteFile("data/client/endpoints", []byte("127.0.0.1:7411\n"), 0o600))
 	c := &cluster{layout: launch.Layout{Root: "./data"}, plan: &launch.Plan{}}
 	assert.Contains(t, c.banner(Health{}, 0), "lock /demo -- sh")
 	require.NoError(t, os.WriteFile("client.yaml", []byte("clusters: {orders: {endpoints: ['a:1'], ca: a, cert: b, key: c}}\n"), 0o600))
-	t.Setenv(locate.EnvConfig, "client.yaml")
+	t.Setenv(clientconfig.EnvConfig, "client.yaml")
 	assert.Contains(t, c.banner(Health{}, 0), "lock /demo --data ./data -- sh")
 }
 

@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/api/routes"
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/client/federation"
-	"lockstep/engine/routes"
+	"lockstep/client/admin/federation"
+	"lockstep/cmd/internal/version"
 	"lockstep/internal/launch"
-	"lockstep/internal/version"
 )
 
 const (

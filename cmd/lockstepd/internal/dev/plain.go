@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
+	"lockstep/gateway/loopback"
 	"lockstep/internal/launch"
-	"lockstep/internal/loopback"
 )
 
 // DefaultHTTPPort is where a development cluster serves the page and the HTTP API without TLS.

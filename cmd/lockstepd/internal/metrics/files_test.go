@@ -20,7 +20,7 @@ func TestDocumentationHasEveryMetric(t *testing.T) {
 	require.Contains(t, string(page), metrics.Reference(), "docs/reference.md: replace the table of metrics by this:\n%s", metrics.Reference())
 }
 
-// The module internal/tools/alerts checks the expressions with the parser of Prometheus. This test needs no other module.
+// The module tools/alerttest checks the expressions with the parser of Prometheus. This test needs no other module.
 func TestAlertsAndDashboardUseMetricsThatExist(t *testing.T) {
 	known := map[string]bool{}
 	for _, d := range metrics.Descriptions() {

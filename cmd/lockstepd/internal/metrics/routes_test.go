@@ -6,9 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/api/routes"
+	"lockstep/client/admin/federation"
 	"lockstep/client/clienttest"
-	"lockstep/client/federation"
-	"lockstep/engine/routes"
 	"lockstep/nodes/nodestest"
 )
 

@@ -1,0 +1,123 @@
+package federation_test
+
+import (
+	"errors"
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/api/routes"
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/admin/federation"
+	"lockstep/client/clienttest"
+	"lockstep/client/internal/backend"
+	"lockstep/nodes/nodestest"
+)
+
+var orders = routes.Range{Prefix: "/orders"}
+
+// bed has the clusters a, b and c, of one node each. Its clients do not follow routes, so that tests see what each cluster does.
+type bed struct {
+	*clienttest.Federation
+	t *testing.T
+}
+
+func inBed(t *testing.T, test func(t *testing.T, b *bed)) {
+	inBedWith(t, nodestest.Config{Nodes: 1}, test)
+}
+
+func inBedWith(t *testing.T, cfg nodestest.Config, test func(t *testing.T, b *bed)) {
+	synctest.Test(t, func(t *testing.T) { test(t, &bed{clienttest.StartFederation(t, cfg, "a", "b", "c"), t}) })
+}
+
+func (b *bed) at(cluster string) *client.Cluster {
+	routing, _ := b.Clusters[cluster].Connect(b.t)
+	c, disconnect, err := backend.Of(routing).Dial(cluster, nil)
+	require.NoError(b.t, err)
+	b.t.Cleanup(disconnect)
+	return c
+}
+
+func (b *bed) session(cluster string) *client.Session {
+	s, err := b.at(cluster).NewSession(b.t.Context())
+	require.NoError(b.t, err)
+	return s
+}
+
+func (b *bed) hold(cluster, path string, opts ...client.LockOption) *client.Grant {
+	b.t.Helper()
+	g, err := b.session(cluster).Lock(path, append(opts, client.WithWait(0))...).Acquire(b.t.Context())
+	require.NoError(b.t, err)
+	return g
+}
+
+func (b *bed) set(cluster, path, data string) client.Version {
+	b.t.Helper()
+	version, err := b.session(cluster).SetValue(b.t.Context(), path, []byte(data))
+	require.NoError(b.t, err)
+	return version
+}
+
+// value reads a value from one cluster, without following the routes.
+func (b *bed) value(cluster, path string) (client.Value, error) {
+	locks, err := b.at(cluster).ListLocks(b.t.Context(), path).Collect()
+	if len(locks) == 0 || locks[0].Path != path || locks[0].Value == nil {
+		return client.Value{}, err
+	}
+	return *locks[0].Value, nil
+}
+
+func (b *bed) get(cluster, path string) string {
+	b.t.Helper()
+	v, err := b.value(cluster, path)
+	require.NoError(b.t, err)
+	return string(v.Data)
+}
+
+// owners returns the clusters that serve a path.
+func (b *bed) owners(path string) (names []string) {
+	for _, name := range []string{"a", "b", "c"} {
+		_, err := b.value(name, path)
+		if !errors.Is(err, client.ReasonMoved) && !errors.Is(err, client.ReasonMoving) {
+			require.NoError(b.t, err)
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func (b *bed) state(cluster string, r routes.Range) admin.RangeState {
+	state, err := admin.New(b.at(cluster)).Range(b.t.Context(), r)
+	require.NoError(b.t, err)
+	return state
+}
+
+func (b *bed) sleep(d time.Duration) { <-b.Clusters["a"].Clocks().Mono.After(d) }
+
+// moveWith moves /orders with a new Operator, which calls meanwhile when it first reaches a phase.
+func (b *bed) moveWith(to string, phase federation.Phase, meanwhile func()) error {
+	return b.NewOperator(b.t, "a").Move(b.t.Context(), orders, to, federation.MoveOptions{Progress: func(s federation.Step) {
+		if s.Phase == phase {
+			phase = ""
+			meanwhile()
+		}
+	}})
+}
+
+// moveAndDie moves /orders until a phase.
+func (b *bed) moveAndDie(to string, phase federation.Phase) {
+	dead := make(chan struct{})
+	go func() {
+		defer close(dead)
+		b.t.Errorf("the mover has survived: %v", b.moveWith(to, phase, runtime.Goexit))
+	}()
+	<-dead
+}
+
+func (b *bed) sync(home string, clusters ...string) error {
+	return b.NewOperator(b.t, home).Sync(b.t.Context(), federation.SyncOptions{Clusters: clusters})
+}

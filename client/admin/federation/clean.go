@@ -1,0 +1,89 @@
+package federation
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"lockstep/api/routes"
+	"lockstep/client"
+	"lockstep/client/admin"
+)
+
+// clean deletes what a cluster has in the range of another: values after a move or an attempt, and locks after a restore.
+func (o *Operator) clean(ctx context.Context, c *cluster, r routes.Route) error {
+	state, err := c.breakForeignLocks(ctx, r.Range)
+	if err != nil || state.Served || state.Values == 0 {
+		return err
+	}
+	if err := o.exchange(ctx, c.name, r.Cluster); err != nil {
+		return err
+	}
+	owner := o.clusters[r.Cluster]
+	// With equal routes, both mean the same paths by the range.
+	if !servesAll(owner.table, r.Range) || owner.drain.To == c.name || !slices.Equal(owner.table.Routes, c.table.Routes) {
+		return nil // another mover is at work
+	}
+	// The owner's counter is above the numbers of all earlier drains, and below those of all later ones. So this deletes nothing
+	// that a later move has copied, however late it arrives.
+	err = c.deleteValues(ctx, r.Range, owner.table.Counter, func(string) bool { return true }, func() error { return nil })
+	if errors.Is(err, client.ReasonRoutes) {
+		return nil // that move replaces the values
+	}
+	return err
+}
+
+// breakForeignLocks ends the grants in a range, unless the cluster serves it. They come from a backup, and had ended before the range
+// left. It returns the state of the range afterwards.
+func (c *cluster) breakForeignLocks(ctx context.Context, r routes.Range) (admin.RangeState, error) {
+	for {
+		state, err := c.admin.Range(ctx, r)
+		if err != nil || state.Served {
+			return state, c.wrap(err)
+		}
+		broken := 0
+		for _, l := range state.Locks {
+			for _, g := range l.Holders {
+				err := c.admin.Break(ctx, l.Path, g.Token, admin.RevokeReason("the lock is from a backup, and its path has moved since"))
+				if err != nil && !errors.Is(err, client.ErrLost) && !errors.Is(err, client.ReasonMoved) {
+					return state, c.wrap(err)
+				}
+				broken++
+			}
+		}
+		if broken == 0 {
+			return state, nil
+		}
+	}
+}
+
+// eachPage passes the values of a range to visit, in at least one page.
+func (c *cluster) eachPage(ctx context.Context, r routes.Range, visit func(admin.RangeState) error) error {
+	after := ""
+	for {
+		state, err := c.admin.RangeValues(ctx, r, after)
+		if err != nil {
+			return c.wrap(err)
+		}
+		if err := visit(state); err != nil || !state.More || len(state.Page) == 0 {
+			return err
+		}
+		after = state.Page[len(state.Page)-1].Path
+	}
+}
+
+// deleteValues deletes the unwanted values of a range. It calls between before each page.
+func (c *cluster) deleteValues(ctx context.Context, r routes.Range, number uint64, unwanted func(string) bool, between func() error) error {
+	return c.eachPage(ctx, r, func(state admin.RangeState) error {
+		var deletions []admin.CopiedValue
+		for _, v := range state.Page {
+			if unwanted(v.Path) {
+				deletions = append(deletions, admin.CopiedValue{Path: v.Path})
+			}
+		}
+		if err := between(); err != nil || len(deletions) == 0 {
+			return err
+		}
+		return c.wrap(c.admin.CopyValues(ctx, r, number, deletions))
+	})
+}

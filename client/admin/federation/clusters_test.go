@@ -1,0 +1,164 @@
+package federation_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/api/routes"
+	"lockstep/client"
+	"lockstep/client/admin/federation"
+	"lockstep/nodes/nodestest"
+)
+
+func (b *bed) routes() routes.Routes {
+	s, err := b.Operator.Status(b.t.Context())
+	require.NoError(b.t, err)
+	return s.Routes
+}
+
+func (b *bed) shares() map[string]uint32 {
+	shares := map[string]uint32{}
+	for _, r := range b.routes().Below("/orders") {
+		shares[r.Cluster] += r.Slots
+	}
+	return shares
+}
+
+func TestSlotsAreBalancedWhenClustersComeAndGo(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		for i := range 12 {
+			b.set("a", fmt.Sprint("/orders/", i), fmt.Sprint(i))
+		}
+		var moved uint32
+		opts := federation.MoveOptions{DryRun: true, Progress: func(s federation.Step) {
+			require.LessOrEqual(t, s.Range.Slots, uint32(16))
+			if s.Phase == federation.PhaseChecked {
+				moved += s.Range.Slots
+			}
+		}}
+		require.NoError(t, b.Operator.Spread(t.Context(), "/orders"))
+		require.NoError(t, b.Operator.Balance(t.Context(), "", opts))
+		require.EqualValues(t, 170, moved)
+		require.Equal(t, map[string]uint32{"a": 256}, b.shares())
+
+		opts.DryRun = false
+		require.NoError(t, b.Operator.Balance(t.Context(), "", opts))
+		require.Equal(t, map[string]uint32{"a": 86, "b": 85, "c": 85}, b.shares())
+		require.NoError(t, b.Operator.Remove(t.Context(), "a", "c", opts))
+		require.Equal(t, map[string]uint32{"b": 128, "c": 128}, b.shares())
+		require.Equal(t, []string{"c"}, b.owners("/users"))
+		require.ErrorContains(t, b.Operator.Move(t.Context(), orders, "a", opts), "cluster a is removed")
+
+		moved = 0
+		_, err := b.NewOperator(t, "b").Add(t.Context(), b.Clusters["a"].Addresses(), federation.SyncOptions{})
+		require.NoError(t, err)
+		require.NoError(t, b.Operator.Balance(t.Context(), "/orders", opts))
+		require.EqualValues(t, 85, moved)
+		for i := range 12 {
+			path := fmt.Sprint("/orders/", i)
+			require.Equal(t, fmt.Sprint(i), b.get(b.routes().Find(path).Cluster, path))
+		}
+	})
+}
+
+func TestNoRangeArrivesAtARemovedCluster(t *testing.T) {
+	for _, phase := range phases {
+		inBed(t, func(t *testing.T, b *bed) {
+			b.set("a", "/orders/1", "kept")
+			err := b.moveWith("b", phase, func() { require.NoError(t, b.Operator.Remove(t.Context(), "b", "", federation.MoveOptions{})) })
+			require.ErrorIs(t, err, client.ReasonRoutes, phase)
+			require.Equal(t, "kept", b.get("a", "/orders/1"), phase)
+		})
+	}
+}
+
+func TestRestoredClusterServesNothingUntilAllHaveAnswered(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.set("a", "/orders/1", "old")
+		ghost := b.hold("a", "/orders/1", client.WithPersistence())
+		backup := b.Clusters["a"].Backup()
+		require.NoError(t, ghost.Release(t.Context()))
+		b.Move(t, "/orders", "b")
+		b.set("b", "/orders/1", "new")
+		lost := b.hold("a", "/users/1")
+
+		b.Clusters["a"].Restore(backup)
+		b.Clusters["c"].Crash("c1")
+		require.ErrorContains(t, b.sync("a"), "if it is gone for good, restore it or start an empty cluster named c")
+		b.Clusters["c"].Restart("c1")
+		require.Empty(t, b.owners("/users/1"))
+		require.Equal(t, []string{"b"}, b.owners("/orders/1"))
+
+		require.NoError(t, b.sync("a"))
+		require.Equal(t, []string{"b"}, b.owners("/orders/1"))
+		require.GreaterOrEqual(t, b.hold("a", "/users/1").Floor(), lost.Token())
+		require.Zero(t, b.state("a", orders).Busy)
+		b.Move(t, "/orders", "a")
+		require.Equal(t, "new", b.get("a", "/orders/1"))
+	})
+}
+
+func TestWipedClusterGetsItsRangesBack(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.Move(t, "/orders", "b")
+		lost := b.hold("b", "/orders/1")
+		b.Clusters["b"].Restore(nil)
+		require.Empty(t, b.owners("/orders/1"))
+		require.Equal(t, []string{"a"}, b.owners("/users/1"))
+		require.ErrorContains(t, b.sync("b"), "cluster b knows no routes")
+		require.NoError(t, b.sync("c"))
+		require.GreaterOrEqual(t, b.hold("b", "/orders/1").Floor(), lost.Token())
+	})
+}
+
+func TestAddingAClusterDoesNotConfirmAWipedOne(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.Move(t, "/orders", "b")
+		b.Clusters["b"].Restore(nil)
+		d := b.StartCluster(t, "d")
+		_, err := b.NewOperator(t, "a").Add(t.Context(), d.Addresses(), federation.SyncOptions{})
+		require.ErrorContains(t, err, "cluster b is not confirmed, and adding d would confirm it")
+		require.Empty(t, b.owners("/orders/1"))
+
+		require.NoError(t, b.sync("a"))
+		_, err = b.NewOperator(t, "a").Add(t.Context(), d.Addresses(), federation.SyncOptions{})
+		require.NoError(t, err)
+	})
+}
+
+func TestBackupsAloneDoNotKnowAllClusters(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		for _, c := range b.Clusters {
+			c.Restore(c.Backup())
+		}
+		require.ErrorContains(t, b.sync("a"), "list all clusters")
+		require.ErrorContains(t, b.sync("a", "a", "b", "c", "d"), "list all clusters")
+		require.Empty(t, b.owners("/orders"))
+		require.NoError(t, b.sync("a", "c", "b", "a"))
+		require.Equal(t, []string{"a"}, b.owners("/orders"))
+	})
+}
+
+func TestFirstClusterOfAnotherFederationIsNotAdded(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		d := b.StartCluster(t, "d")
+		require.NoError(t, b.NewOperator(t, "d").Init(t.Context(), "test"))
+		_, err := b.Operator.Add(t.Context(), d.Addresses(), federation.SyncOptions{})
+		require.ErrorContains(t, err, "cluster d has routes, locks or values of its own")
+	})
+}
+
+func TestReadThatRunsOutOfTimeNamesTheUnconfirmedCluster(t *testing.T) {
+	inBedWith(t, nodestest.Config{Nodes: 1, Latency: 20 * time.Millisecond}, func(t *testing.T, b *bed) {
+		c, _ := b.StartCluster(t, "d").Connect(t)
+		b.Clusters["d"].Leader()
+		ctx, cancel := context.WithTimeout(t.Context(), 1060*time.Millisecond) // during the second attempt
+		defer cancel()
+		_, err := c.Value(ctx, "/x")
+		require.ErrorContains(t, err, "new, wiped or restored")
+	})
+}

@@ -1,0 +1,230 @@
+package federation_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/api/routes"
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/admin/federation"
+	"lockstep/nodes"
+	"lockstep/nodes/nodestest"
+)
+
+var phases = []federation.Phase{
+	federation.PhaseChecked, federation.PhaseDraining, federation.PhaseCopying, federation.PhaseCopied, federation.PhaseGiven,
+	federation.PhaseMoved,
+}
+
+func TestTokensFloorsAndVersionsRiseAcrossMoves(t *testing.T) {
+	inBedWith(t, nodestest.Config{}, func(t *testing.T, b *bed) {
+		version := b.set("a", "/orders/1", "first")
+		var last client.Token
+		for _, to := range []string{"a", "b", "c", "a", "b"} {
+			b.Move(t, "/orders", to)
+			require.Equal(t, []string{to}, b.owners("/orders/1"))
+			g := b.hold(to, "/orders/1")
+			require.GreaterOrEqual(t, g.Floor(), last)
+			next, err := g.SetValue(t.Context(), []byte(to), client.IfVersion(version))
+			require.NoError(t, err)
+			require.Greater(t, next, version)
+			require.NoError(t, g.Release(t.Context()))
+			version, last = next, g.Token()
+		}
+		require.Equal(t, []string{"a"}, b.owners("/users"))
+		_, err := b.value("c", "/orders/1")
+		require.ErrorContains(t, err, "cluster b owns the path: send the request there (b1:1, b2:1, b3:1)")
+	})
+}
+
+func TestRootMovesWithoutTheNamespacesThatHaveRoutes(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		s := b.session("a")
+		for i := range 600 { // several pages
+			_, err := s.SetValue(t.Context(), fmt.Sprint("/users/", i), []byte(strings.Repeat("x", 1+i)))
+			require.NoError(t, err)
+		}
+		b.set("a", "/orders/1", "stays")
+		b.Move(t, "/orders", "b")
+		b.Move(t, "/orders", "a")
+		b.hold("a", "/orders/1")
+		b.Move(t, "/", "c")
+		require.Equal(t, "stays", b.get("a", "/orders/1"))
+		require.EqualValues(t, 600, b.state("c", routes.Range{Prefix: "/"}).Values)
+		require.Zero(t, b.state("a", routes.Range{Prefix: "/"}).Values)
+	})
+}
+
+func TestMoveCanBeKilledAtEachStepAndRunAgain(t *testing.T) {
+	for _, phase := range phases {
+		t.Run(string(phase), func(t *testing.T) {
+			inBed(t, func(t *testing.T, b *bed) {
+				b.set("a", "/orders/1", "kept")
+				b.moveAndDie("b", phase)
+				s, err := b.Operator.Status(t.Context())
+				require.NoError(t, err)
+				require.Equal(t, phase == federation.PhaseGiven, len(s.Unserved()) == 1)
+				require.Len(t, b.owners("/orders/1"), 1-len(s.Unserved()))
+
+				b.Move(t, "/orders", "b")
+				require.Equal(t, []string{"b"}, b.owners("/orders/1"))
+				require.Equal(t, "kept", b.get("b", "/orders/1"))
+				require.Zero(t, b.state("a", orders).Values)
+			})
+		})
+	}
+}
+
+func TestStalledMoverHarmsNoLaterMove(t *testing.T) {
+	for _, phase := range phases {
+		t.Run(string(phase), func(t *testing.T) {
+			inBed(t, func(t *testing.T, b *bed) {
+				b.set("a", "/orders/1", "old")
+				b.set("a", "/orders/2", "deleted")
+				err := b.moveWith("b", phase, func() {
+					b.sleep(6 * time.Second)
+					b.Move(t, "/orders", "c")
+					b.set("c", "/orders/1", "new")
+					b.set("c", "/orders/2", "")
+					b.Move(t, "/orders", "b")
+				})
+				if err != nil {
+					require.ErrorIs(t, err, client.ReasonRoutes)
+				}
+				require.Equal(t, []string{"b"}, b.owners("/orders/1"))
+				require.Equal(t, "new", b.get("b", "/orders/1"))
+				require.Empty(t, b.get("b", "/orders/2"))
+			})
+		})
+	}
+}
+
+func TestCopiesOfADeadMoverStayHiddenAndAreReplaced(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.set("a", "/orders/1", "deleted")
+		b.moveAndDie("b", federation.PhaseCopied)
+		listed, err := b.at("b").ListLocks(t.Context(), "/").Collect()
+		require.NoError(t, err)
+		require.Empty(t, listed)
+		require.ErrorContains(t, b.Operator.Move(t.Context(), orders, "c", federation.MoveOptions{}), "another mover is moving /orders to b")
+
+		b.sleep(6 * time.Second)
+		b.set("a", "/orders/1", "")
+		b.Move(t, "/orders", "b")
+		require.Empty(t, b.get("b", "/orders/1"))
+	})
+}
+
+func TestSyncDuringAMoveKeepsItsCopies(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.Move(t, "/orders", "c")
+		b.set("c", "/orders/1", "kept")
+		require.NoError(t, b.moveWith("b", federation.PhaseCopied, func() { require.NoError(t, b.sync("a")) }))
+		require.Equal(t, "kept", b.get("b", "/orders/1"))
+	})
+}
+
+func TestBusyRangeStaysUnlessItsLocksAreRevoked(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		g := b.hold("a", "/orders/1")
+		err := b.Operator.Move(t.Context(), orders, "b", federation.MoveOptions{Pause: 8 * time.Second})
+		require.ErrorIs(t, err, client.ErrHeld)
+		require.ErrorContains(t, err, "/orders stays with cluster a, because /orders/1 is in use")
+		require.Zero(t, b.state("a", orders).Drain)
+		require.NoError(t, g.Context().Err())
+
+		other := b.hold("a", "/users/1")
+		require.NoError(t, b.Operator.Move(t.Context(), orders, "b", federation.MoveOptions{Revoke: true}))
+		require.ErrorIs(t, context.Cause(g.Context()), client.ReasonRevoked)
+		require.NoError(t, other.Context().Err())
+	})
+}
+
+func TestInterruptedMoveLeavesAnOwnerAndNoDrain(t *testing.T) {
+	for phase, owner := range map[federation.Phase]string{federation.PhaseCopied: "a", federation.PhaseGiven: "b"} {
+		inBed(t, func(t *testing.T, b *bed) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			err := b.Operator.Move(ctx, orders, "b", federation.MoveOptions{Progress: func(s federation.Step) {
+				if s.Phase == phase {
+					cancel()
+				}
+			}})
+			require.ErrorIs(t, err, context.Canceled)
+			require.Equal(t, []string{owner}, b.owners("/orders"))
+			require.Zero(t, b.state("a", orders).Drain)
+		})
+	}
+}
+
+func TestMoveRefusesBeforeItPausesAnything(t *testing.T) {
+	for want, prepare := range map[string]func(t *testing.T, b *bed){
+		"different rights": func(t *testing.T, b *bed) {
+			list := admin.ACL{Quotas: []admin.Quota{{Principal: "app", Locks: 1}}}
+			require.NoError(t, admin.New(b.at("b")).SetACL(t.Context(), list, 0, false))
+		},
+		"different passwords": func(t *testing.T, b *bed) {
+			_, _, err := admin.New(b.at("a")).IssuePassword(t.Context(), "app", "", admin.PasswordLimits{})
+			require.NoError(t, err)
+		},
+		"different rules for /orders": func(t *testing.T, b *bed) {
+			require.NoError(t, admin.New(b.at("a")).SetRules(t.Context(), "/orders", admin.RuleHierarchy(false)))
+		},
+		"cluster b has room for": func(t *testing.T, b *bed) {
+			b.Move(t, "/users", "b")
+			b.set("b", "/users/1", strings.Repeat("x", 3000))
+			b.set("a", "/orders/1", strings.Repeat("x", 3000))
+		},
+		"/orders/1 does not end by itself": func(t *testing.T, b *bed) {
+			s := b.session("a")
+			_, err := s.Lock("/orders/1", client.WithPersistence()).Acquire(t.Context())
+			require.NoError(t, err)
+			require.NoError(t, s.End(t.Context()))
+		},
+		"cluster b: get routes: the service is not available": func(t *testing.T, b *bed) { b.Clusters["b"].Crash("b1") },
+		"cluster b is new, wiped or restored":                 func(t *testing.T, b *bed) { b.Clusters["b"].Restore(b.Clusters["b"].Backup()) },
+	} {
+		t.Run(want, func(t *testing.T) {
+			inBedWith(t, nodestest.Config{Nodes: 1, Tune: func(c *nodes.Config) { c.Limits.ValueBytes = 4096 }}, func(t *testing.T, b *bed) {
+				prepare(t, b)
+				require.ErrorContains(t, b.moveWith("b", federation.PhaseDraining, func() { t.Error("the range was drained") }), want)
+			})
+		})
+	}
+}
+
+func TestMoveNeedsNoThirdCluster(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.set("a", "/orders/1", "kept")
+		b.Clusters["c"].Crash("c1")
+		warned := false
+		require.NoError(t, b.moveWith("b", federation.PhaseUnsettled, func() { warned = true }))
+		require.True(t, warned)
+		require.Equal(t, "kept", b.get("b", "/orders/1"))
+		require.Zero(t, b.state("a", orders).Values)
+	})
+}
+
+func TestMoverDoesNotFightForARange(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		err := b.moveWith("b", federation.PhaseMoved, func() { b.Move(t, "/orders", "a") })
+		require.ErrorContains(t, err, "another mover has taken /orders from cluster b again")
+		require.Equal(t, []string{"a"}, b.owners("/orders"))
+	})
+}
+
+func TestMoverThatGivesUpLeavesTheDrainOfAnother(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		g := b.hold("a", "/orders/1")
+		require.NoError(t, b.moveWith("b", federation.PhaseDraining, func() {
+			require.ErrorIs(t, b.Operator.Move(t.Context(), orders, "b", federation.MoveOptions{Pause: time.Second}), client.ErrHeld)
+			require.NoError(t, g.Release(t.Context()))
+		}))
+	})
+}

@@ -1,0 +1,95 @@
+package federation_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/admin/federation"
+)
+
+// configure gives one cluster some of each kind of setting, and returns the ID of its password.
+func (b *bed) configure(cluster, namespace string) string {
+	ctx, a := b.t.Context(), admin.New(b.at(cluster))
+	require.NoError(b.t, a.SetACL(ctx, admin.ACL{
+		Rules: []admin.AccessRule{
+			{Principal: "ann", Path: namespace, Rights: admin.RightRead}, {Principal: "operator", Path: "/", Rights: admin.RightAdmin},
+		},
+		Quotas:  []admin.Quota{{Namespace: namespace, Locks: 7}},
+		Revoked: []admin.RevokedCertificate{{Serial: cluster + "1"}},
+	}, 0, false))
+	require.NoError(b.t, a.SetRules(ctx, namespace, admin.RuleHierarchy(false)))
+	require.NoError(b.t, a.SetRules(ctx, namespace+"/1", admin.RulePolicy(client.PolicyRandom)))
+	require.NoError(b.t, a.SetRules(ctx, "/", admin.RuleSeed(5)))
+	_, p, err := a.IssuePassword(ctx, "ann", "", admin.PasswordLimits{})
+	require.NoError(b.t, err)
+	return p.ID
+}
+
+func (b *bed) differences() []federation.Difference {
+	s, err := b.Operator.Status(b.t.Context())
+	require.NoError(b.t, err)
+	all, err := s.Differences(b.t.Context())
+	require.NoError(b.t, err)
+	return all
+}
+
+func TestSyncCopiesSettings(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		id := b.configure("a", "/orders")
+		b.configure("b", "/other")
+		all := []string{"rights", "quotas", "revoked certificates", "passwords", "rules"}
+		require.Equal(t, []federation.Difference{{Cluster: "b", From: "a", In: all}, {Cluster: "c", From: "a", In: all}}, b.differences())
+		require.ErrorContains(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "c"}), "would let everybody do everything")
+
+		require.NoError(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "a"}))
+		require.Empty(t, b.differences())
+		b.Move(t, "/orders", "b")
+
+		_, err := admin.New(b.at("b")).LimitPassword(t.Context(), id, func(l *admin.PasswordLimits) { l.Expires = time.Unix(1<<32, 0) })
+		require.NoError(t, err)
+		require.Len(t, b.differences(), 1)
+		require.NoError(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "b"}))
+		require.Empty(t, b.differences())
+	})
+}
+
+func TestAddedClusterGetsSettings(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.configure("a", "/orders")
+		require.NoError(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "a"}))
+		addresses := b.StartCluster(t, "d").Addresses()
+		_, err := b.Operator.Add(t.Context(), addresses, federation.SyncOptions{From: "d"})
+		require.ErrorContains(t, err, "may be out of date")
+		_, err = b.Operator.Add(t.Context(), addresses, federation.SyncOptions{})
+		require.NoError(t, err)
+		require.Empty(t, b.differences())
+	})
+}
+
+func TestPartOfTheRightsIsNotCopied(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.configure("a", "/orders")
+		ann, _ := b.Clusters["b"].ConnectAs(t, "ann")
+		o := federation.New(ann)
+		defer o.Close()
+		require.ErrorContains(t, o.Sync(t.Context(), federation.SyncOptions{From: "a"}), "ann is not an operator")
+	})
+}
+
+func TestOutdatedSettingsDoNotComeBack(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		require.NoError(t, b.Operator.Remove(t.Context(), "c", "", federation.MoveOptions{}))
+		b.Clusters["b"].Restore(b.Clusters["b"].Backup())
+		b.configure("a", "/orders")
+		require.ErrorContains(t, b.sync("a"), "cluster b was restored with other rights")
+
+		require.NoError(t, b.Operator.Sync(t.Context(), federation.SyncOptions{From: "a"}))
+		_, err := b.Operator.Add(t.Context(), b.Clusters["c"].Addresses(), federation.SyncOptions{})
+		require.NoError(t, err)
+		require.Empty(t, b.differences())
+	})
+}

@@ -1,0 +1,54 @@
+package cmdline
+
+import (
+	"regexp"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// daysOrWeeks matches the parts that time.ParseDuration does not know.
+var daysOrWeeks = regexp.MustCompile(`(\d+(?:\.\d+)?)([dw])`)
+
+// ParseDuration is like time.ParseDuration, and also reads days and weeks, such as 1d, 1d12h or 2w. A day has 24 hours.
+func ParseDuration(s string) (time.Duration, error) {
+	return time.ParseDuration(daysOrWeeks.ReplaceAllStringFunc(s, func(part string) string {
+		hours := 24.0
+		if part[len(part)-1] == 'w' {
+			hours = 7 * 24
+		}
+		n, _ := strconv.ParseFloat(part[:len(part)-1], 64) // the pattern guarantees a number
+		return strconv.FormatFloat(n*hours, 'f', -1, 64) + "h"
+	}))
+}
+
+// value is a flag for a duration that Parse reads.
+type value struct{ pflag.Value }
+
+// Set implements pflag.Value.
+func (v value) Set(s string) error {
+	d, err := ParseDuration(s)
+	if err != nil {
+		return v.Value.Set(s) // return pflag's own error
+	}
+	return v.Value.Set(d.String())
+}
+
+// ExtendDurationFlags makes all duration flags of cmd and its subcommands accept days and weeks.
+func ExtendDurationFlags(cmd *cobra.Command) {
+	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
+		flags.VisitAll(func(f *pflag.Flag) {
+			if _, already := f.Value.(value); !already && f.Value.Type() == "duration" {
+				f.Value = value{f.Value}
+				if f.DefValue == "0s" {
+					f.DefValue = "0" // pflag's help leaves out "0s" only for its own type
+				}
+			}
+		})
+	}
+	for _, below := range cmd.Commands() {
+		ExtendDurationFlags(below)
+	}
+}

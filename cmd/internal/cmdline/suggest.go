@@ -1,0 +1,98 @@
+package cmdline
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// Closest returns the candidate that is most similar to word, or "" if none is similar.
+func Closest(word string, candidates []string) string {
+	parent := new(cobra.Command)
+	for _, c := range candidates {
+		parent.AddCommand(&cobra.Command{Use: c, Run: func(*cobra.Command, []string) {}})
+	}
+	return command(parent, word)
+}
+
+// command returns the name of the most similar command below parent, or "". It prefers a command
+// that begins with word or lists it in SuggestFor, then the one with the fewest typos: at most two,
+// or one in a word of three letters.
+func command(parent *cobra.Command, word string) string {
+	if word == "" {
+		return "" // cobra would suggest every command
+	}
+	for distance := range min(2, len(word)/2) + 1 {
+		parent.SuggestionsMinimumDistance = distance
+		if near := parent.SuggestionsFor(word); len(near) > 0 {
+			return near[0]
+		}
+	}
+	return ""
+}
+
+// DidYouMean returns the result of Near as the end of an error message, ` (did you mean "x"?)`, or "".
+func DidYouMean(word string, candidates []string) string { return ask(Closest(word, candidates)) }
+
+func ask(near string) string {
+	if near == "" {
+		return ""
+	}
+	return fmt.Sprintf(" (did you mean %q?)", near)
+}
+
+// UsageError reports an invalid command line. Its message begins with the command.
+type UsageError struct{ Err error }
+
+func (e UsageError) Error() string { return e.Err.Error() }
+func (e UsageError) Unwrap() error { return e.Err }
+
+// ConfigureRoot configures the root command of a program that reports errors itself. Without arguments, it prints its help.
+func ConfigureRoot(root *cobra.Command, stdout, stderr io.Writer) {
+	root.Args, root.SilenceErrors, root.SilenceUsage = NoSubcommand, true, true
+	root.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+	root.SetFlagErrorFunc(FlagError)
+}
+
+// NoSubcommand is the Args function of a command that has subcommands. It reports an argument that
+// is not one of them as a UsageError, and suggests one.
+func NoSubcommand(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	return UsageError{fmt.Errorf("%s: no such command: %q%s; %s --help lists all commands",
+		cmd.Root().Name(), args[0], ask(command(cmd, args[0])), cmd.CommandPath())}
+}
+
+// FlagError explains err as Flag does, in a UsageError.
+func FlagError(cmd *cobra.Command, err error) error {
+	return UsageError{fmt.Errorf("%s: %w", cmd.CommandPath(), SuggestFlag(cmd, err))}
+}
+
+// SuggestFlag explains the error err from parsing the flags of cmd, and how to write the flag.
+func SuggestFlag(cmd *cobra.Command, err error) error {
+	var unknown *pflag.NotExistError
+	var invalid *pflag.InvalidValueError
+	switch {
+	case errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() != "":
+		return fmt.Errorf("no such flag: -%s; %s --help lists all flags", unknown.GetSpecifiedName(), cmd.CommandPath())
+	case errors.As(err, &unknown):
+		var names []string
+		cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
+		near := Closest(unknown.GetSpecifiedName(), names)
+		if near != "" {
+			near = "--" + near
+		}
+		return fmt.Errorf("no such flag: --%s%s; %s --help lists all flags", unknown.GetSpecifiedName(), ask(near), cmd.CommandPath())
+	case errors.As(err, &invalid) && strings.HasPrefix(invalid.Unwrap().Error(), "time: "):
+		return fmt.Errorf("--%s %s: want a time with its unit, such as 30s, 5m or 1h30m", invalid.GetFlag().Name, invalid.GetValue())
+	default:
+		return err
+	}
+}

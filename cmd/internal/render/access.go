@@ -1,0 +1,203 @@
+package render
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/access"
+	"lockstep/internal/prose"
+)
+
+// Access is the output of `lockstep acl`.
+type Access struct {
+	admin.ACL
+	Version   uint64          `json:"version"`
+	Principal string          `json:"principal"`
+	Operator  bool            `json:"operator"`
+	Read      client.ReadInfo `json:"-"`
+}
+
+// NewAccess converts an access control list for printing.
+func NewAccess(a *admin.Access) Access {
+	acl := admin.ACL{Rules: nonNil(a.Rules), Quotas: nonNil(a.Quotas), Revoked: nonNil(a.Revoked)}
+	return Access{ACL: acl, Version: a.Version, Principal: a.Principal, Operator: a.Operator, Read: a.Read}
+}
+
+// WriteAccess prints who may do what.
+func WriteAccess(w io.Writer, f Format, a Access) error {
+	if f != Table {
+		return Document(w, f, a)
+	}
+	if len(a.Rules)+len(a.Quotas)+len(a.Revoked) == 0 && a.Operator {
+		return emptyResult("There are no rules, so every client may use every lock. To get started:\n  lockstep acl allow --help\n")
+	}
+	var p page
+	switch {
+	case len(a.Rules) == 0 && a.Operator:
+		p.WriteString("There are no rules, so every client may use every lock.\n")
+	case len(a.Rules) == 0:
+		p.printf("%s has no rights in this cluster. Ask an operator for them.\n", a.Principal)
+	default:
+		if !a.Operator {
+			p.printf("These rules give rights to %s:\n\n", a.Principal)
+		}
+		t := newTable("PRINCIPAL", "PATH", "RIGHTS")
+		for _, r := range a.Rules {
+			t.add(r.Principal, r.Path, r.Rights.String())
+		}
+		p.table(t)
+		for _, idle := range access.List(a.ACL).Idle() {
+			p.printf("\nThe rule %q is already covered by the rule %q.\n", idle.Rule, idle.By)
+		}
+	}
+	quotas := newTable("QUOTA OF", "SESSIONS>", "LOCKS>", "WAITERS>", "WATCHES>", "REQUESTS/S>", "PRIORITY BELOW>")
+	for _, q := range a.Quotas {
+		quotas.add(q.Principal+q.Namespace, unlessZero(q.Sessions), unlessZero(q.Locks), unlessZero(q.Waiters), unlessZero(q.Watches),
+			unlessZero(q.Requests), unlessZero(q.PriorityBelow))
+	}
+	p.section("\n", quotas)
+	revoked := newTable("REVOKED CERTIFICATES OF", "SERIAL", "ISSUED BEFORE")
+	for _, r := range a.Revoked {
+		revoked.add(r.Principal, r.Serial, onlyIf(!r.Before.IsZero(), r.Before.Format(time.RFC3339)))
+	}
+	p.section("\n", revoked)
+	p.age(a.Read)
+	return p.print(w)
+}
+
+// AccessChange is the output of the commands that change the access control list.
+type AccessChange struct {
+	// Changed is set if the list was changed, and false after a dry run.
+	Changed bool               `json:"changed"`
+	Added   []admin.AccessRule `json:"added"`
+	Removed []admin.AccessRule `json:"removed"`
+	// The quotas and revocations that only one of the two lists has.
+	AddedQuotas   []admin.Quota              `json:"added_quotas,omitempty"`
+	RemovedQuotas []admin.Quota              `json:"removed_quotas,omitempty"`
+	Revoked       []admin.RevokedCertificate `json:"revoked,omitempty"`
+	Readmitted    []admin.RevokedCertificate `json:"readmitted,omitempty"`
+	// Losses says who loses the right to something that it uses now.
+	Losses []access.Loss `json:"losses"`
+	// Refusal says why the cluster would refuse the change of a dry run.
+	Refusal string `json:"refusal,omitempty"`
+}
+
+// WriteAccessChange prints what has changed, or would.
+func WriteAccessChange(w io.Writer, f Format, c AccessChange) error {
+	c.Losses = nonNil(c.Losses)
+	if f != Table {
+		return Document(w, f, c)
+	}
+	var p page
+	for _, r := range c.Removed {
+		p.printf("- %s may %v at %s\n", prose.Escape(r.Principal), r.Rights, prose.Escape(r.Path))
+	}
+	for _, r := range c.Added {
+		p.printf("+ %s may %v at %s\n", prose.Escape(r.Principal), r.Rights, prose.Escape(r.Path))
+	}
+	for _, q := range c.RemovedQuotas {
+		p.printf("- %s\n", quota(q))
+	}
+	for _, q := range c.AddedQuotas {
+		p.printf("+ %s\n", quota(q))
+	}
+	for _, r := range c.Revoked {
+		p.printf("+ %s are revoked\n", Certificates(r))
+	}
+	for _, r := range c.Readmitted {
+		p.printf("- %s are revoked\n", Certificates(r))
+	}
+	p.WriteString(Losses(c.Losses))
+	if c.Refusal != "" {
+		p.printf("The cluster would refuse this: %s.\n", prose.Escape(c.Refusal))
+	}
+	switch {
+	case !c.Changed:
+		p.WriteString("Nothing has been changed.\n")
+	case p.Len() == 0:
+		p.WriteString("Changed.\n")
+	}
+	return p.print(w)
+}
+
+// quota describes a quota in the words of `lockstep acl`.
+func quota(q admin.Quota) string {
+	var parts []string
+	bound := func(name string, limit uint32) {
+		if limit > 0 {
+			parts = append(parts, name+" "+number(limit))
+		}
+	}
+	bound("sessions", q.Sessions)
+	bound("locks", q.Locks)
+	bound("waiters", q.Waiters)
+	bound("watches", q.Watches)
+	bound("requests/s", q.Requests)
+	bound("priority below", q.PriorityBelow)
+	return fmt.Sprintf("quota of %s: %s", prose.Escape(q.Principal+q.Namespace), strings.Join(parts, ", "))
+}
+
+// Certificates names the certificates that a revocation is about.
+func Certificates(r admin.RevokedCertificate) string {
+	of := onlyIf(r.Principal != "", " of "+prose.Escape(r.Principal))
+	if r.Serial != "" {
+		return fmt.Sprintf("certificates%s with serial number %s", of, prose.Escape(r.Serial))
+	}
+	return fmt.Sprintf("certificates%s issued before %s", of, r.Before.UTC().Format(time.RFC3339))
+}
+
+// Losses describes what principals lose, one per line.
+func Losses(losses []access.Loss) string {
+	var p page
+	for _, l := range losses {
+		var parts []string
+		if l.Everything {
+			parts = append(parts, "has no rights left")
+		}
+		if len(l.Held) > 0 {
+			parts = append(parts, fmt.Sprintf("keeps %s until it releases them (%s)", counted(len(l.Held), "lock"), abbreviate(l.Held)))
+		}
+		if len(l.Waiting) > 0 {
+			parts = append(parts, fmt.Sprintf("loses %s (%s)", counted(len(l.Waiting), "waiting request"), abbreviate(l.Waiting)))
+		}
+		p.printf("%s %s.\n", prose.Escape(l.Principal), strings.Join(parts, ", "))
+	}
+	return p.String()
+}
+
+// abbreviate lists the first of many paths.
+func abbreviate(paths []string) string {
+	const limit = 3
+	return prose.Escape(strings.Join(paths[:min(limit, len(paths))], ", ")) + onlyIf(len(paths) > limit, ", ...")
+}
+
+// AccessTest is the output of `lockstep acl test`.
+type AccessTest struct {
+	Principal string       `json:"principal"`
+	Right     admin.Rights `json:"right"`
+	Path      string       `json:"path"`
+	Allowed   bool         `json:"allowed"`
+	// Rule gives the right. It is empty if there are no rules at all.
+	Rule admin.AccessRule `json:"rule,omitzero"`
+}
+
+// WriteAccessTest prints whether a principal may do something, and why.
+func WriteAccessTest(w io.Writer, f Format, t AccessTest) error {
+	if f != Table {
+		return Document(w, f, t)
+	}
+	what := fmt.Sprintf("%s has the right %v at %s", prose.Escape(t.Principal), t.Right, prose.Escape(t.Path))
+	switch {
+	case !t.Allowed:
+		return Fprintf(w, "No: no rule gives %s the right %v at %s. To give it:\n  lockstep acl allow %s %s %[2]v\n",
+			prose.Escape(t.Principal), t.Right, prose.Escape(t.Path), prose.ShellQuote(t.Principal), prose.ShellQuote(t.Path))
+	case t.Rule.Principal == "":
+		return Fprintf(w, "Yes: %s, because there are no rules.\n", what)
+	default:
+		return Fprintf(w, "Yes: %s, because %s may %v at %s.\n", what, prose.Escape(t.Rule.Principal), t.Rule.Rights, prose.Escape(t.Rule.Path))
+	}
+}

@@ -1,0 +1,182 @@
+package render
+
+import (
+	"io"
+	"strings"
+	"time"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/access"
+	"lockstep/engine"
+	"lockstep/internal/prose"
+	"lockstep/nodes/backup"
+)
+
+// Backup is the output of `lockstepd backup inspect`.
+type Backup struct {
+	File     string          `json:"file"`
+	Bytes    int64           `json:"bytes"`
+	Backup   backup.Header   `json:"backup"`
+	Locks    []BackupLock    `json:"locks"`
+	Sessions []BackupSession `json:"sessions"`
+	Rules    []BackupRules   `json:"rules"`
+	// ACL has the format that `lockstep acl load` reads.
+	ACL admin.ACL `json:"acl"`
+	// Passwords has the IDs of the passwords.
+	Passwords []string `json:"passwords,omitempty"`
+}
+
+// BackupLock is a lock in a backup.
+type BackupLock struct {
+	Path    string         `json:"path"`
+	Value   *string        `json:"value,omitempty"`
+	Holders []BackupHolder `json:"holders"`
+	// Delayed reports whether a lock delay keeps the lock closed.
+	Delayed bool `json:"delayed,omitempty"`
+}
+
+// BackupHolder is the holder of a lock in a backup.
+type BackupHolder struct {
+	Token      client.Token `json:"token"`
+	Mode       string       `json:"mode"`
+	Persistent bool         `json:"persistent,omitempty"`
+	// Session is 0 for a persistent lock whose session has ended.
+	Session uint64 `json:"session,omitempty"`
+	Label   string `json:"label,omitempty"`
+	Lease   bool   `json:"lease,omitempty"`
+}
+
+// BackupSession is a session or a lease in a backup.
+type BackupSession struct {
+	Session   uint64        `json:"session"`
+	Principal string        `json:"principal"`
+	Label     string        `json:"label,omitempty"`
+	TTL       time.Duration `json:"ttl_ns"`
+	Grants    uint32        `json:"grants"`
+	Waiters   uint32        `json:"waiters"`
+	// Remaining is the time that a lease had left. It is 0 if the lease has no end or waits.
+	Lease     bool          `json:"lease,omitempty"`
+	Remaining time.Duration `json:"remaining_ns,omitempty"`
+}
+
+// BackupRules are the rules of a namespace in a backup.
+type BackupRules struct {
+	Path      string `json:"path"`
+	Queue     string `json:"queue"`
+	Hierarchy bool   `json:"hierarchy"`
+	Deadlocks string `json:"deadlocks"`
+}
+
+// NewBackup collects what a backup contains.
+func NewBackup(file string, bytes int64, h backup.Header, v *engine.View) Backup {
+	b := Backup{File: file, Bytes: bytes, Backup: h, Locks: []BackupLock{}, Sessions: []BackupSession{}, Rules: []BackupRules{}}
+	places := map[engine.SessionID]int{}
+	for s := range v.Sessions(0) {
+		places[s.ID] = len(b.Sessions)
+		b.Sessions = append(b.Sessions, BackupSession{uint64(s.ID), s.Principal, s.Label, s.TTL, s.Grants, s.Waiters, s.Lease, 0})
+	}
+	for l := range v.Locks("/", "") {
+		lock := BackupLock{Path: l.Path, Holders: []BackupHolder{}, Delayed: len(l.LockDelays) > 0}
+		if l.Value != nil {
+			lock.Value = &l.Value.Data
+		}
+		for _, g := range l.Holders {
+			s := new(BackupSession)
+			if g.Session != 0 {
+				s = &b.Sessions[places[g.Session]]
+			}
+			if s.Lease && g.Until != 0 {
+				s.Remaining = max(g.Until.Sub(v.Time()), 1)
+			}
+			lock.Holders = append(lock.Holders, BackupHolder{client.Token(g.Token), g.Mode.String(), g.Persistent, s.Session, s.Label, s.Lease})
+		}
+		b.Locks = append(b.Locks, lock)
+	}
+	for path, r := range v.AllRules() {
+		b.Rules = append(b.Rules, BackupRules{path, r.Policy.String(), r.Hierarchy, r.Scheme.String()})
+	}
+	list, _ := v.ACL()
+	b.ACL = access.ACL(list)
+	for i := range list.Passwords {
+		b.Passwords = append(b.Passwords, list.Passwords[i].ID)
+	}
+	return b
+}
+
+// WriteBackup prints what a backup contains. A table has at most limit rows.
+func WriteBackup(w io.Writer, f Format, b Backup, limit int, now time.Time) error {
+	if f != Table {
+		return Document(w, f, b)
+	}
+	h := b.Backup
+	var p page
+	p.printf("%s\nTerm %d, log index %d, last token %d. Members: %s.\n%s, %s, %s, %s with rules.\nRights: %s, %s, %s.\n",
+		BackupLine(b.File, b.Bytes, h, now), h.Term, h.Index, h.LastToken, members(h.Members),
+		counted(h.Sessions, "session")+andLeases(", ", h.Leases),
+		counted(h.Grants, "held lock"), counted(h.Values, "value"), counted(len(b.Rules), "namespace"),
+		counted(len(b.ACL.Rules), "rule"), counted(len(b.ACL.Quotas), "quota"), counted(len(b.ACL.Revoked), "revocation"))
+	if len(b.Passwords) > 0 {
+		p.printf("A restore brings back %s, even if revoked since.\n", counted(len(b.Passwords), "password"))
+	}
+	p.WriteString(RestoredLeases(h.Leases))
+	locks := newTable("LOCK", "MODE", "TOKEN>", "SESSION>", "HOLDER", "VALUE")
+	for _, l := range b.Locks {
+		value := ""
+		if l.Value != nil {
+			value = prose.Size(int64(len(*l.Value)))
+		}
+		if len(l.Holders) == 0 {
+			locks.add(l.Path, onlyIf(l.Delayed, "lock delay"), "", "", "", value)
+		}
+		for _, g := range l.Holders {
+			session, holder := unlessZero(g.Session), g.Label
+			if g.Lease {
+				session, holder = "", numbered(client.SessionID(g.Session), g.Lease, g.Label)
+			}
+			if g.Persistent {
+				holder = strings.TrimSpace("persistent " + holder)
+			}
+			locks.add(l.Path, g.Mode, number(g.Token), session, holder, value)
+		}
+	}
+	rules := newTable("SET AT", "QUEUE", "HIERARCHY", "DEADLOCKS")
+	for _, r := range b.Rules {
+		rules.add(r.Path, r.Queue, onOff(r.Hierarchy), r.Deadlocks)
+	}
+	sessions := newTable("SESSION>", "PRINCIPAL", "LABEL", "TTL>", "LOCKS>", "WAITS>")
+	leases := newTable("LEASE>", "PRINCIPAL", "LABEL", "TTL>", "LOCKS>", "TIME LEFT>")
+	for _, s := range b.Sessions {
+		if s.Lease {
+			leases.add(number(s.Session), s.Principal, s.Label, ttlOf(s.TTL), number(s.Grants), onlyIf(s.Remaining > 0, span(s.Remaining)))
+			continue
+		}
+		sessions.add(number(s.Session), s.Principal, s.Label, span(s.TTL), number(s.Grants), number(s.Waiters))
+	}
+	for _, t := range []*table{locks, sessions, leases, rules} {
+		more := len(t.rows) - limit
+		t.rows = t.rows[:min(len(t.rows), limit)]
+		p.section("\n", t)
+		if more > 0 {
+			p.printf("... and %d more; to see all: -o json\n", more)
+		}
+	}
+	return p.print(w)
+}
+
+// BackupLine describes a backup in a sentence.
+func BackupLine(file string, bytes int64, h backup.Header, now time.Time) Lines {
+	var p page
+	p.printf("%s (%s): cluster %s, epoch %d, saved at %s (%s ago) by %s, %s.",
+		file, prose.Size(bytes), h.Cluster, h.Epoch, h.Saved.UTC().Format("2006-01-02 15:04:05 MST"), span(now.Sub(h.Saved)), h.Node, h.Version)
+	p.WriteString(onlyIf(h.Offline, "\nIt comes from the data directory of a stopped node. Other nodes may have had newer data."))
+	return Lines(p.String())
+}
+
+func members(all []backup.Member) string {
+	var texts []string
+	for _, m := range all {
+		texts = append(texts, m.Node+" at "+m.Address+onlyIf(!m.Voter, " (no vote)"))
+	}
+	return strings.Join(texts, ", ")
+}

@@ -1,0 +1,66 @@
+package render
+
+import (
+	"fmt"
+
+	"lockstep/client"
+	"lockstep/client/inspect"
+	"lockstep/internal/prose"
+)
+
+// ago returns how much time has passed since a log time.
+func ago(x *inspect.Explanation, since client.LogTime) string {
+	return span(x.Read.Passed(since, x.Lock.Now))
+}
+
+// Blocked says in a few words what blocks a request, as the end of a sentence about its lock.
+func Blocked(x *inspect.Explanation, w *inspect.ExplainedWaiter) string {
+	ahead := ""
+	for _, b := range w.Blockers {
+		elsewhere := b.Path != x.Lock.Path || len(w.And) > 0
+		switch {
+		case b.Holder != nil && b.Holder.Session == 0 && elsewhere:
+			return ", because " + b.Path + " " + leftLocked(x, b.Holder)
+		case b.Holder != nil && b.Holder.Session == 0:
+			return ", which " + leftLocked(x, b.Holder)
+		case b.Holder != nil && elsewhere:
+			return fmt.Sprintf(", because %s has held %s for %s", labelsOf(x.Sessions).of(b.Holder.Session), b.Path, ago(x, b.Holder.SinceTime)) +
+				ifLeased(x, b.Holder)
+		case b.Holder != nil:
+			return fmt.Sprintf(", which %s has held for %s", labelsOf(x.Sessions).of(b.Holder.Session), ago(x, b.Holder.SinceTime)) +
+				ifLeased(x, b.Holder)
+		case b.LockDelay != nil:
+			return fmt.Sprintf(", which stays closed until its lock delay ends %s", until(b.LockDelay.Until, x.Lock.Now))
+		case b.Ahead != nil:
+			ahead = ", behind " + labelsOf(x.Sessions).of(b.Ahead.Session)
+		}
+	}
+	if w.Hidden && ahead == "" {
+		return ", which is blocked by a client that you may not see"
+	}
+	return ahead
+}
+
+// leftLocked says since when a persistent lock has had no holder, and how to free it.
+func leftLocked(x *inspect.Explanation, g *client.GrantInfo) string {
+	return fmt.Sprintf("has been locked for %s by a command that failed; "+
+		"when you have checked what it left behind: lockstep release %s --force", ago(x, g.SinceTime), prose.ShellQuote(g.Path))
+}
+
+// Held says who holds a lock or what keeps it closed, or returns "" if it is free.
+func Held(x *inspect.Explanation) string {
+	if len(x.Lock.Holders) == 0 && len(x.Lock.LockDelays) > 0 {
+		return fmt.Sprintf("%s has no holder, but stays closed until its lock delay ends %s",
+			x.Lock.Path, until(x.Lock.LockDelays[0].Until, x.Lock.Now))
+	}
+	if len(x.Lock.Holders) == 0 {
+		return ""
+	}
+	h := &x.Lock.Holders[0]
+	if h.Session == 0 {
+		return x.Lock.Path + " " + leftLocked(x, h)
+	}
+	s := fmt.Sprintf("%s has been held for %s by %s", x.Lock.Path, ago(x, h.SinceTime), labelsOf(x.Sessions).of(h.Session))
+	more := len(x.Lock.Holders) - 1
+	return s + onlyIf(more > 0, fmt.Sprintf(", and %d more", more)) + onlyIf(more == 0, ifLeased(x, h))
+}

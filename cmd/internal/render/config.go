@@ -1,0 +1,115 @@
+package render
+
+import (
+	"io"
+	"strings"
+	"time"
+
+	"lockstep/internal/clientconfig"
+)
+
+// Config is the output of `lockstep config`. It has no private keys, only the names of their files.
+type Config struct {
+	// Used says how commands connect. It is nil if no cluster was found; see Problem.
+	Used *Connection `json:"used,omitempty"`
+	// Clusters lists the clusters of the configuration files.
+	Clusters []ConfiguredCluster `json:"clusters"`
+	// Problem is why the configuration cannot be used.
+	Problem string `json:"problem,omitempty"`
+}
+
+// Connection says how commands connect, and where each value comes from.
+type Connection struct {
+	// Cluster has an empty value if any cluster will do.
+	Cluster   clientconfig.Value `json:"cluster"`
+	Endpoints Endpoints          `json:"endpoints"`
+	// The next three are left out if nothing sets them.
+	ServerName    clientconfig.Value `json:"server_name,omitzero"`
+	OnlyEndpoints clientconfig.Value `json:"only_endpoints,omitzero"`
+	Transport     clientconfig.Value `json:"transport,omitzero"`
+	// CA, Cert and Key name files.
+	CA          clientconfig.Value `json:"ca"`
+	Cert        clientconfig.Value `json:"cert"`
+	Key         clientconfig.Value `json:"key"`
+	Certificate Certificate        `json:"certificate"`
+}
+
+// Endpoints are addresses of nodes, and their origin.
+type Endpoints struct {
+	Value []string `json:"value"`
+	From  string   `json:"from"`
+}
+
+// Certificate describes a client's certificate.
+type Certificate struct {
+	// Principal is the name of the client.
+	Principal  string     `json:"principal,omitempty"`
+	ValidUntil *time.Time `json:"valid_until,omitempty"`
+	// Warning says that the certificate expires soon.
+	Warning string `json:"warning,omitempty"`
+	// Problem is why the certificate cannot be used.
+	Problem string `json:"problem,omitempty"`
+}
+
+func (c Certificate) short() string {
+	if c.Problem != "" {
+		return "unusable"
+	}
+	return "until " + c.ValidUntil.Format(time.DateOnly)
+}
+
+// ConfiguredCluster is a cluster of a configuration file.
+type ConfiguredCluster struct {
+	Name        string      `json:"name"`
+	Default     bool        `json:"default"`
+	Endpoints   []string    `json:"endpoints"`
+	Certificate Certificate `json:"certificate"`
+	From        string      `json:"from"`
+}
+
+// WriteConfig prints how commands connect, and the clusters that they could use. The table leaves out
+// Config.Problem, which commands report as an error.
+func WriteConfig(w io.Writer, f Format, c Config) error {
+	if f != Table {
+		return Document(w, f, c)
+	}
+	var p page
+	if c.Used != nil {
+		p.connection(*c.Used)
+	}
+	t := newTable("CLUSTER", "DEFAULT", "CERTIFICATE", "ENDPOINTS", "FROM")
+	for _, one := range c.Clusters {
+		t.add(one.Name, onlyIf(one.Default, "yes"), one.Certificate.short(), strings.Join(one.Endpoints, ","), one.From)
+	}
+	p.section(onlyIf(c.Used != nil, "\n"), t)
+	return p.print(w)
+}
+
+func (p *page) connection(c Connection) {
+	t := newTable("USED", "VALUE", "FROM")
+	if c.Cluster.Value == "" {
+		c.Cluster = clientconfig.Value{Value: "any"}
+	}
+	t.add("cluster", c.Cluster.Value, c.Cluster.From)
+	t.add("endpoints", strings.Join(c.Endpoints.Value, ","), c.Endpoints.From)
+	addIfSet := func(name string, v clientconfig.Value) {
+		if v.Value != "" {
+			t.add(name, v.Value, v.From)
+		}
+	}
+	addIfSet("transport", c.Transport)
+	addIfSet("server-name", c.ServerName)
+	addIfSet("only-endpoints", c.OnlyEndpoints)
+	t.add("ca", c.CA.Value, c.CA.From)
+	t.add("cert", c.Cert.Value, c.Cert.From)
+	t.add("key", c.Key.Value, c.Key.From)
+	p.table(t)
+	if c.Certificate.Problem != "" {
+		return
+	}
+	p.printf("\nThe certificate belongs to %s and is valid until %s.\n",
+		c.Certificate.Principal, c.Certificate.ValidUntil.Format(time.RFC3339))
+	if c.Certificate.Warning != "" {
+		p.printf("Warning: %s. Ask the operator of the cluster for a new one.\n", c.Certificate.Warning)
+	}
+}

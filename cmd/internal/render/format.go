@@ -1,0 +1,189 @@
+package render
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v4"
+
+	"lockstep/client"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/internal/prose"
+)
+
+// Format is an output format.
+type Format string
+
+// The output formats.
+const (
+	Table Format = "table"
+	JSON  Format = "json"
+	YAML  Format = "yaml"
+)
+
+// Formats lists the names of all formats.
+func Formats() []string { return []string{string(Table), string(JSON), string(YAML)} }
+
+// OutputFlag adds the flag -o to the command and returns its value.
+func OutputFlag(cmd *cobra.Command) *Format {
+	f := choice[Format]{value: new(Table), kind: "format", what: "output format", of: Formats()}
+	return f.define(cmd, "output", "o", "")
+}
+
+// OrderFlag adds the flag --sort to the command, and returns a function that gives the index of the chosen name. The first is the default.
+func OrderFlag(cmd *cobra.Command, names ...string) func() int {
+	f := choice[string]{value: new(names[0]), kind: "order", what: "order", of: names}
+	chosen := f.define(cmd, "sort", "", "order: ")
+	return func() int { return slices.Index(names, *chosen) }
+}
+
+// choice is a flag for one of several words. kind stands for its value in the help, and what in errors.
+type choice[T ~string] struct {
+	value      *T
+	kind, what string
+	of         []string
+}
+
+// define adds the flag to a command and returns its value. The help lists the words after usage.
+func (c *choice[T]) define(cmd *cobra.Command, name, short, usage string) *T {
+	cmd.Flags().VarP(c, name, short, usage+strings.Join(c.of, ", "))
+	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(c.of, cobra.ShellCompDirectiveNoFileComp))
+	return c.value
+}
+
+// Set implements pflag.Value.
+func (c *choice[T]) Set(s string) error {
+	if !slices.Contains(c.of, s) {
+		return fmt.Errorf("no such %s: %q%s; choose one of: %s", c.what, s, cmdline.DidYouMean(s, c.of), strings.Join(c.of, ", "))
+	}
+	*c.value = T(s)
+	return nil
+}
+
+// String implements pflag.Value.
+func (c *choice[T]) String() string { return string(*c.value) }
+
+// Type implements pflag.Value.
+func (c *choice[T]) Type() string { return c.kind }
+
+// Document writes v as one indented JSON document, or as YAML.
+func Document(w io.Writer, f Format, v any) error {
+	return documentWithTimes(w, f, v, func(client.LogTime) time.Time { return time.Time{} })
+}
+
+// logTimes finds the log times in indented JSON: a key that ends in _ns, on a line of its own. JSON strings contain no
+// line breaks.
+var logTimes = regexp.MustCompile(`(?m)^( *)"(since|waiting_since|refused_since|until|deadline|opened|now|time)_ns": (\d+)`)
+
+// documentWithTimes is like Document, and adds the time of day to each log time: since_time to since_ns, for example. at translates them,
+// and returns zero for what it does not know.
+func documentWithTimes(w io.Writer, f Format, v any, at func(client.LogTime) time.Time) error {
+	data, err := json.MarshalIndent(v, "", "  ")
+	if err != nil {
+		return err
+	}
+	return encode(w, f, "", addTimes(data, at))
+}
+
+// encode writes JSON, or the same as a YAML document that begins with start.
+func encode(w io.Writer, f Format, start string, data []byte) (err error) {
+	if f != YAML {
+		_, err = w.Write(append(prose.EscapeJSON(data), '\n'))
+		return err
+	}
+	data, err = toYAML(data)
+	if err != nil {
+		return err
+	}
+	_, err = w.Write(append([]byte(start), data...))
+	return err
+}
+
+func addTimes(data []byte, at func(client.LogTime) time.Time) []byte {
+	return logTimes.ReplaceAllFunc(data, func(found []byte) []byte {
+		parts := logTimes.FindSubmatch(found)
+		ns, err := strconv.ParseInt(string(parts[3]), 10, 64)
+		clock := at(client.LogTime(ns))
+		if err != nil || clock.IsZero() {
+			return found
+		}
+		name := string(parts[2]) + "_time"
+		if name == "time_time" {
+			name = "time"
+		}
+		return fmt.Appendf(nil, "%s\"%s\": %q,\n%s", parts[1], name, clock.UTC().Format(time.RFC3339Nano), found)
+	})
+}
+
+// nonNil returns a list that JSON shows as [] if it is empty, because programs cannot iterate over null.
+func nonNil[T any](list []T) []T {
+	if list == nil {
+		return []T{}
+	}
+	return list
+}
+
+// line writes v as one line of JSON or as a separate YAML document. at translates log times, as for documentWithTimes.
+func line(w io.Writer, f Format, v any, at func(client.LogTime) time.Time) error {
+	data, err := json.MarshalIndent(v, "", "  ")
+	if err != nil {
+		return err
+	}
+	var short bytes.Buffer
+	if err := json.Compact(&short, addTimes(data, at)); err != nil {
+		return err
+	}
+	return encode(w, f, "---\n", short.Bytes())
+}
+
+// toYAML converts JSON to YAML and keeps the names and order of the fields.
+func toYAML(data []byte) ([]byte, error) {
+	var node yaml.Node
+	if err := yaml.Unmarshal(data, &node); err != nil {
+		return nil, err
+	}
+	block(&node)
+	var b bytes.Buffer
+	encoder := yaml.NewEncoder(&b)
+	encoder.SetIndent(2)
+	if err := encoder.Encode(&node); err != nil {
+		return nil, err
+	}
+	err := encoder.Close()
+	return prose.EscapeJSON(b.Bytes()), err // YAML has the same escape sequences
+}
+
+// block replaces JSON's braces and quotes by plain YAML style. It keeps the quotes of strings that
+// YAML would read as another type, such as tokens, and of those that need escape sequences.
+func block(node *yaml.Node) {
+	if len(node.Content) > 0 {
+		node.Style = 0
+	}
+	var plain any
+	if node.Kind == yaml.ScalarNode && node.Tag == "!!str" &&
+		prose.EscapeLines(node.Value) == node.Value && yaml.Unmarshal([]byte(node.Value), &plain) == nil {
+		if _, still := plain.(string); still {
+			node.Style = 0
+		}
+	}
+	for _, child := range node.Content {
+		block(child)
+	}
+}
+
+// Item writes one item of a stream, which has no log times: a line of JSON, or a document of YAML.
+func Item(w io.Writer, f Format, v any) error {
+	data, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return encode(w, f, "---\n", data)
+}

@@ -1,0 +1,163 @@
+package render
+
+import (
+	"bytes"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client/inspect"
+	"lockstep/internal/prose"
+)
+
+// hostile is the name of everything here. It clears the screen, begins a line, runs a command if a shell sees it
+// without quotes, and shows what follows from right to left.
+const hostile = "/a\x1b[2J\nlockstep $(touch /pwned) `touch /pwned` 'b'; touch /pwned\u202e\u009b2J"
+
+// writers are all functions that print the results of commands.
+var writers = map[string]any{
+	"WriteAccess": WriteAccess, "WriteAccessChange": WriteAccessChange, "WriteAccessTest": WriteAccessTest,
+	"WritePassword": WritePassword, "WritePasswords": WritePasswords,
+	"WriteBackup": WriteBackup, "WriteConfig": WriteConfig, "WriteEvent": WriteEvent, "WriteGap": WriteGap,
+	"WriteExplained": func(w io.Writer, f Format, x *inspect.Explanation) error {
+		return WriteExplained(w, f, Explain(x))
+	},
+	"Held": func(w io.Writer, _ Format, x *inspect.Explanation) error { return Fprintf(w, "%s\n", Held(x)) },
+	"Blocked": func(w io.Writer, _ Format, x *inspect.Explanation, waiter *inspect.ExplainedWaiter) error {
+		return Fprintf(w, "%s\n", Blocked(x, waiter))
+	},
+	"WriteHistory": WriteHistory, "WriteLocks": WriteLocks, "WriteSessions": WriteSessions,
+	"WriteWaitGraph": WriteWaitGraph,
+	"WriteWaiters":   WriteWaiters, "WriteMembers": WriteMembers, "WriteReleased": WriteReleased, "WriteRules": WriteRules,
+	"WriteUsage": WriteUsage, "WriteLeftovers": WriteLeftovers,
+	"WriteDeadlocks": WriteDeadlocks, "WriteStatus": WriteStatus, "WriteTop": WriteTop,
+	"WriteRoutes": WriteRoutes, "WriteMoves": WriteMoves, "WriteParts": WriteParts,
+	"WriteMoved": func(w io.Writer, _ Format, s MoveStep) error { return WriteMoved(w, s.Step) },
+	"WriteStatus of one cluster": func(w io.Writer, f Format, c Cluster) error {
+		c.Federation = nil
+		return WriteStatus(w, f, c)
+	},
+	"WriteTop of one cluster": func(w io.Writer, f Format, t Top) error {
+		t.Clusters, t.Cluster.Problem = nil, ""
+		return WriteTop(w, f, t, ByQueue)
+	},
+}
+
+// fill sets every string in v to the hostile name, and every number to n, and every slice to n%3 elements,
+// so that many branches are reached.
+func fill(v reflect.Value, n, depth int) {
+	if !v.CanSet() || depth > 12 {
+		return
+	}
+	if _, is := v.Interface().(time.Time); is {
+		v.Set(reflect.ValueOf(time.Now().Add(-time.Duration(n) * time.Minute)))
+		return
+	}
+	switch v.Kind() {
+	case reflect.String:
+		if v.Type() == reflect.TypeFor[string]() {
+			v.SetString(hostile)
+		}
+	case reflect.Bool:
+		v.SetBool(n%2 == 1)
+	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
+		v.SetInt(int64(n))
+	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
+		v.SetUint(uint64(n))
+	case reflect.Float64:
+		v.SetFloat(float64(n))
+	case reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		fill(v.Elem(), n, depth+1)
+	case reflect.Slice:
+		if v.Type().Elem().Kind() == reflect.Uint8 {
+			v.SetBytes([]byte(hostile))
+			return
+		}
+		v.Set(reflect.MakeSlice(v.Type(), n%3, n%3))
+		for i := range v.Len() {
+			fill(v.Index(i), n, depth+1)
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			fill(v.Field(i), n, depth+1)
+		}
+	default: // maps and interfaces stay empty
+	}
+}
+
+// proposed returns what a person may copy into a shell: the commands in a text.
+func proposed(text string) (commands []string) {
+	for line := range strings.Lines(text) {
+		if _, command, found := strings.Cut(line, "lockstep "); found && !strings.HasPrefix(command, "$(touch") {
+			command, _, _ = strings.Cut(command, "  # ")
+			commands = append(commands, "lockstep "+strings.TrimSpace(command))
+		}
+	}
+	return commands
+}
+
+// Names from others cannot control a terminal, and commands that contain them run nothing else.
+func TestHostileNamesAreQuotedEverywhere(t *testing.T) {
+	bash, err := exec.LookPath("bash")
+	require.NoError(t, err)
+	tried := map[string]bool{}
+	for name, writer := range writers {
+		f := reflect.ValueOf(writer)
+		for _, format := range []Format{Table, JSON, YAML} {
+			for n := range 8 {
+				var out bytes.Buffer
+				args := []reflect.Value{reflect.ValueOf(&out), reflect.ValueOf(format)}
+				for i := 2; i < f.Type().NumIn(); i++ {
+					arg := reflect.New(f.Type().In(i)).Elem()
+					fill(arg, n, 0)
+					args = append(args, arg)
+				}
+				f.Call(args)
+				says := fmt.Sprintf("%s as %s, with %d", name, format, n)
+				text := out.String()
+				require.Equal(t, prose.EscapeLines(text), text, says)
+				if format != Table {
+					continue
+				}
+				for line := range strings.Lines(text) {
+					require.False(t, strings.HasPrefix(line, "lockstep $(touch"), "%s: a name begins a line:\n%s", says, text)
+				}
+				for _, command := range proposed(text) {
+					tried[command] = true
+				}
+			}
+		}
+	}
+	require.Greater(t, len(tried), 5, "the test finds no proposed commands")
+	for command := range tried {
+		run := exec.Command(bash, "-c", "lockstep() { :; }\ntouch() { echo pwned >&2; }\n"+command)
+		out, _ := run.CombinedOutput() // words after the command may be wrong for a shell
+		assert.NotContains(t, string(out), "pwned\n", command)
+	}
+}
+
+func TestEveryWriterMeetsHostileNames(t *testing.T) {
+	files, err := filepath.Glob("[^_]*.go")
+	require.NoError(t, err)
+	for _, name := range files {
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
+		require.NoError(t, err)
+		for _, d := range file.Decls {
+			if f, is := d.(*ast.FuncDecl); is && strings.HasPrefix(f.Name.Name, "Write") {
+				assert.Contains(t, writers, f.Name.Name)
+			}
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package render
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"lockstep/client"
+	"lockstep/internal/prose"
+)
+
+// Lines is a multi-line string whose untrusted parts are already escaped.
+type Lines string
+
+// Fprintf is like fmt.Fprintf, but escapes strings and errors, so that they can neither control the terminal nor start a new
+// line. Arguments of type Lines keep their line breaks.
+func Fprintf(w io.Writer, format string, args ...any) error {
+	for i, arg := range args {
+		switch arg := arg.(type) {
+		case Lines:
+			args[i] = prose.EscapeLines(string(arg))
+		case string:
+			args[i] = prose.Escape(arg)
+		case error:
+			args[i] = prose.Escape(arg.Error())
+		}
+	}
+	_, err := fmt.Fprintf(w, format, args...)
+	return err
+}
+
+// page buffers output, so that only print can fail.
+type page struct{ strings.Builder }
+
+func (p *page) printf(format string, args ...any) { _ = Fprintf(p, format, args...) }
+
+// age says how old an answer may be, unless it is up to date.
+func (p *page) age(read client.ReadInfo) {
+	if read.Linearizable || read.Node == "" {
+		return
+	}
+	old := "of unknown age"
+	if read.Age >= 0 {
+		old = "at most " + span(read.Age) + " old"
+	}
+	p.printf("\nRead from %s at position %v, %s.\n", read.Node, read.Position, old)
+}
+
+func (p *page) print(w io.Writer) error { return Fprintf(w, "%s", Lines(p.String())) }
+
+// withAge prints the table, and below it the age of the answer unless it is up to date.
+func withAge(w io.Writer, t *table, read client.ReadInfo) error {
+	var p page
+	p.table(t)
+	p.age(read)
+	return p.print(w)
+}
+
+// EmptyError is returned for a table without rows. Its text is for people: it belongs on standard error, because
+// scripts take whatever is on standard output for an entry.
+type EmptyError struct{ text string }
+
+// Error implements error.
+func (e *EmptyError) Error() string { return e.text }
+
+func emptyResult(format string, args ...any) error {
+	return emptyRead(client.ReadInfo{}, format, args...)
+}
+
+// emptyRead is like emptyResult, and adds the age of a stale read, because an old empty result proves little.
+func emptyRead(read client.ReadInfo, format string, args ...any) error {
+	var p page
+	p.printf(format, args...)
+	p.age(read)
+	return &EmptyError{p.String()}
+}

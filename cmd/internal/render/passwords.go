@@ -1,0 +1,93 @@
+package render
+
+import (
+	"cmp"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/access"
+	"lockstep/internal/prose"
+)
+
+// PasswordState says whether nodes accept a password.
+type PasswordState string
+
+// The states of a password. A listed password is revoked if its principal's certificates are.
+const (
+	PasswordValid   PasswordState = "valid"
+	PasswordExpired PasswordState = "expired"
+	PasswordRevoked PasswordState = "revoked"
+)
+
+// Password is the output of the commands that issue, limit and revoke a password.
+type Password struct {
+	// Text is the password itself. Only the command that issues it has it.
+	Text string `json:"password,omitempty"`
+	admin.Password
+	State PasswordState `json:"state"`
+}
+
+// NewPassword adds the current state to a password.
+func NewPassword(p admin.Password, list admin.ACL, now time.Time) Password {
+	state := PasswordValid
+	if access.RevokesPassword(list, p) {
+		state = PasswordRevoked
+	} else if !p.Expires.IsZero() && !now.Before(p.Expires) {
+		state = PasswordExpired
+	}
+	return Password{Password: p, State: state}
+}
+
+// WritePassword prints a new password alone, and the state and the limits of any other.
+func WritePassword(w io.Writer, f Format, p Password) error {
+	switch {
+	case f != Table:
+		return Document(w, f, p)
+	case p.Text != "":
+		return Fprintf(w, "%s\n", prose.Escape(p.Text))
+	default:
+		return WritePasswords(w, f, Passwords{Passwords: []Password{p}})
+	}
+}
+
+// Passwords is the output of `lockstep passwords`.
+type Passwords struct {
+	Passwords []Password      `json:"passwords"`
+	Read      client.ReadInfo `json:"-"`
+}
+
+// NewPasswords returns the passwords of a list by principal, the oldest first.
+func NewPasswords(a *admin.Access, now time.Time) Passwords {
+	all := []Password{}
+	for _, p := range a.Passwords {
+		all = append(all, NewPassword(p, a.ACL, now))
+	}
+	slices.SortStableFunc(all, func(p, q Password) int {
+		return cmp.Or(cmp.Compare(p.Principal, q.Principal), p.Issued.Compare(q.Issued))
+	})
+	return Passwords{Passwords: all, Read: a.Read}
+}
+
+// WritePasswords prints the IDs and the limits of passwords.
+func WritePasswords(w io.Writer, f Format, l Passwords) error {
+	if f != Table {
+		return Document(w, f, l)
+	}
+	if len(l.Passwords) == 0 {
+		return emptyRead(l.Read, "No password was found. To issue one:\n  lockstep passwords issue PRINCIPAL\n")
+	}
+	t := newTable("ID", "PRINCIPAL", "STATE", "ISSUED", "EXPIRES", "FROM", "NOTE")
+	for _, p := range l.Passwords {
+		var from []string
+		for _, network := range p.Networks {
+			from = append(from, network.String())
+		}
+		t.add(p.ID, p.Principal, string(p.State), p.Issued.Format(time.DateOnly),
+			cmp.Or(onlyIf(p.Expires.IsZero(), "never"), p.Expires.Format(time.RFC3339)), cmp.Or(strings.Join(from, ","), "anywhere"), p.Note)
+	}
+	return withAge(w, t, l.Read)
+}

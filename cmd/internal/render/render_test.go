@@ -1,0 +1,427 @@
+package render
+
+import (
+	"bytes"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/inspect"
+	"lockstep/cmd/internal/access"
+	"lockstep/internal/clientconfig"
+)
+
+var update = flag.Bool("update", false, "rewrite the golden files")
+
+const second = client.LogTime(time.Second)
+
+var (
+	locks = Locks{
+		Total: 3,
+		Locks: []client.LockInfo{
+			{
+				Path: "/orders/eu/42", State: client.LockQueued, Waiters: 2, LastToken: 18446744073709551615, Now: 100 * second,
+				Holders: []client.GrantInfo{{
+					Path: "/orders/eu/42", Session: 7, Owner: 1 << 32, Mode: client.ModeExclusive, Token: 18446744073709551615, Floor: 41, Count: 1,
+					Since: position(90, 1), SinceTime: 25 * second, Until: 130 * second,
+				}},
+			},
+			{
+				Path: "/reports", State: client.LockHeld, LastToken: 6, Now: 100 * second,
+				Holders: []client.GrantInfo{
+					{Path: "/reports", Session: 8, Mode: client.ModeShared, Token: 5, Floor: 3, Count: 1, SinceTime: 96 * second},
+					{Path: "/reports", Session: 9, Mode: client.ModeShared, Token: 6, Floor: 3, Count: 2, SinceTime: 99 * second},
+				},
+			},
+			{
+				Path: "/settling", State: client.LockClosed, LastToken: 4, Now: 100 * second,
+				LockDelays: []client.LockDelayInfo{{Mode: client.ModeExclusive, Token: 4, Until: 4000 * second}},
+			},
+		},
+		Sessions: sessions.Sessions[:1],
+		Read:     client.ReadInfo{Node: "n1", Position: position(120, 2), Linearizable: true},
+	}
+	valued = Locks{
+		Total: 4,
+		Locks: []client.LockInfo{
+			locks.Locks[1],
+			{
+				Path: "/unfinished", State: client.LockHeld, LastToken: 8, Now: 100 * second,
+				Holders: []client.GrantInfo{
+					{Path: "/unfinished", Mode: client.ModeExclusive, Token: 8, Count: 1, SinceTime: 10 * second, Persistent: true},
+				},
+			},
+			{Path: "/z", State: client.LockFree, LastToken: 9, Value: &client.Value{Data: []byte(strings.Repeat("long ", 9)), Version: 10}},
+			{Path: "/zz", State: client.LockFree, LastToken: 9, Value: &client.Value{Data: []byte{0xff}, Version: 11, Grant: 3}},
+		},
+		Read: client.ReadInfo{Linearizable: true},
+	}
+	rights = admin.Access{
+		ACL: admin.ACL{
+			Rules: []admin.AccessRule{
+				{Principal: "ops", Path: "/", Rights: admin.RightAdmin},
+				{Principal: "team-a", Path: "/team-a", Rights: admin.RightAdmin},
+				{Principal: "team-a", Path: "/team-a/builds", Rights: admin.RightAcquire | admin.RightValue},
+			},
+			Quotas: []admin.Quota{
+				{Principal: "*", Sessions: 1000, Requests: 500, PriorityBelow: 100}, {Principal: "ci", Locks: 50}, {Namespace: "/", Locks: 100_000},
+			},
+			Revoked: []admin.RevokedCertificate{{Principal: "ann", Before: time.Unix(1_800_000_000, 0).UTC()}, {Principal: "bob", Serial: "5f0a"}},
+		},
+		Version: 7, Principal: "ops", Operator: true, Read: client.ReadInfo{Linearizable: true},
+		Usage: []admin.Usage{
+			{Principal: "ci", Sessions: 12, Locks: 40, Waiters: 3, Leftovers: 2, Values: 1, ValueBytes: 4096, Memory: 1 << 20},
+			{Principal: "ops", Sessions: 1, Rules: 2},
+		},
+	}
+	sessions = Sessions{
+		Total: 3,
+		Sessions: []client.SessionInfo{
+			{
+				Session: 7, State: client.StateAlive, Principal: "operator",
+				Label: "build@host:1234", TTL: 10 * time.Second, Grace: 4 * time.Second, Grants: 1,
+			},
+			{
+				Session: 8, State: client.StateJeopardy, Principal: "operator",
+				TTL: time.Hour, Grace: 24 * time.Minute, Silence: 15 * time.Minute, Waiters: 1,
+			},
+			{Session: 9, State: client.StateExpired, Ended: true, Principal: "operator", TTL: 36 * time.Hour, Grace: time.Hour},
+		},
+		Read: client.ReadInfo{Node: "n2", Position: position(118, 0), Age: 300 * time.Millisecond},
+	}
+	waiters = Waiters{
+		Waiters: []client.WaiterInfo{
+			{Waiter: 3, Path: "/orders/eu/42", Session: 8, Mode: client.ModeExclusive, SinceTime: 40 * second},
+			{Waiter: 5, Path: "/orders/eu/42", Session: 11, Mode: client.ModeShared, SinceTime: 98 * second, Deadline: 108 * second, Ahead: 1},
+		},
+		Sessions: []client.SessionInfo{{Session: 11, Label: "eva@desk[99] report"}},
+		Read:     client.ReadInfo{Linearizable: true}, Now: 100 * second,
+	}
+)
+
+var (
+	expiry = time.Date(2030, 12, 20, 13, 0, 0, 0, time.UTC)
+	config = Config{
+		Used: &Connection{
+			Cluster:   clientconfig.Value{Value: "orders", From: "/etc/lockstep/client.yaml:3"},
+			Endpoints: Endpoints{[]string{"10.0.0.2:7411"}, "--endpoints"},
+			CA:        clientconfig.Value{Value: "/etc/lockstep/ca.pem", From: "/etc/lockstep/client.yaml:5"},
+			Cert:      clientconfig.Value{Value: "/etc/lockstep/client.pem", From: "/etc/lockstep/client.yaml:6"},
+			Key:       clientconfig.Value{Value: "/etc/lockstep/client-key.pem", From: "/etc/lockstep/client.yaml:7"},
+
+			Certificate: Certificate{Principal: "backup", ValidUntil: &expiry},
+		},
+		Clusters: []ConfiguredCluster{
+			{
+				Name: "billing", Endpoints: []string{"10.1.0.1:7411"},
+				Certificate: Certificate{Problem: "no such file"}, From: "/home/eva/.config/lockstep/client.yaml:2",
+			},
+			{
+				Name: "orders", Default: true, Endpoints: []string{"10.0.0.1:7411", "10.0.0.2:7411"},
+				Certificate: Certificate{Principal: "backup", ValidUntil: &expiry}, From: "/etc/lockstep/client.yaml:3",
+			},
+		},
+	}
+)
+
+func node(name, role string, index uint64) Node {
+	s := &admin.Status{
+		Node: name, Version: "v1", Cluster: "dev", ClusterID: "6b1f0c9d", Epoch: 1, Role: role, Term: 4, Position: position(index, 1),
+		Serving: role == "leader", Quorum: role == "leader", Sessions: 1, Locks: 2, LastToken: 17, SnapshotIndex: 64, Uptime: 93 * time.Minute,
+	}
+	return Node{Node: name, Address: "127.0.0.1:741" + name[1:], Status: s}
+}
+
+func down(name string) Node {
+	return Node{Node: name, Address: "127.0.0.1:741" + name[1:], Problem: "no answer within 2s"}
+}
+
+func TestGolden(t *testing.T) {
+	event := func(e client.Event) func(io.Writer, Format) error {
+		return func(w io.Writer, f Format) error { return WriteEvent(w, f, e) }
+	}
+	at := position(12, 3)
+	for _, c := range []struct {
+		name  string
+		write func(io.Writer, Format) error
+	}{
+		{"locks", func(w io.Writer, f Format) error { return WriteLocks(w, f, locks, "/") }},
+		{"locks_none", func(w io.Writer, f Format) error { return WriteLocks(w, f, Locks{}, "/orders/") }},
+		{"locks_none_of_unknown_age", func(w io.Writer, f Format) error {
+			return WriteLocks(w, f, Locks{Read: client.ReadInfo{Node: "n2", Position: position(118, 0), Age: client.AnyAge}}, "/")
+		}},
+		{"deadlocks", func(w io.Writer, f Format) error {
+			return WriteDeadlocks(w, f, Deadlocks{
+				Deadlocks: []admin.Deadlock{
+					{Position: position(40, 1), Length: 2, Links: []admin.DeadlockLink{
+						{Session: 8, Owner: 1, Path: "/b", Token: 6}, {Session: 9, Owner: 1, Path: "/a"},
+					}},
+					{Position: position(42, 1), Length: 1, Links: []admin.DeadlockLink{{Session: 11, Owner: 1, Path: "/a", Token: 7}}},
+				},
+				Clients: map[client.SessionID]string{8: "ci@build[17] make", 9: ""}, Read: client.ReadInfo{Linearizable: true},
+			})
+		}},
+		{"locks_with_values", func(w io.Writer, f Format) error { return WriteLocks(w, f, valued, "/") }},
+		{"sessions", func(w io.Writer, f Format) error { return WriteSessions(w, f, sessions) }},
+		{"sessions_none", func(w io.Writer, f Format) error { return WriteSessions(w, f, Sessions{}) }},
+		{"waiters", func(w io.Writer, f Format) error { return WriteWaiters(w, f, waiters, "/") }},
+		{"waiters_of_several", func(w io.Writer, f Format) error {
+			of := waiters
+			of.Waiters = slices.Clone(of.Waiters)
+			of.Waiters[1].And = []client.LockRequest{{Path: "/b", Mode: client.ModeShared}, {Path: "/c"}, {Path: "/d"}, {Path: "/e"}, {Path: "/f"}}
+			return WriteWaiters(w, f, of, "/")
+		}},
+		{"waiters_none", func(w io.Writer, f Format) error { return WriteWaiters(w, f, Waiters{}, "/orders") }},
+		{"status", func(w io.Writer, f Format) error {
+			return WriteStatus(w, f, NewCluster([]Node{node("n1", "follower", 98), node("n2", "leader", 100), down("n3")}))
+		}},
+		{"status_certificates", func(w io.Writer, f Format) error {
+			return WriteStatus(w, f, replacing())
+		}},
+		{"status_no_quorum", func(w io.Writer, f Format) error {
+			return WriteStatus(w, f, NewCluster([]Node{node("n1", "follower", 98), down("n2"), down("n3")}))
+		}},
+		{"top", func(w io.Writer, f Format) error { return WriteTop(w, f, busy(), ByQueue) }},
+		{"top_no_quorum", func(w io.Writer, f Format) error {
+			return WriteTop(w, f, Top{Cluster: NewCluster([]Node{node("n1", "follower", 98), down("n2")})}, ByQueue)
+		}},
+		{"status_replica", func(w io.Writer, f Format) error {
+			first, replica := node("n1", "follower", 98), node("n3", "follower", 97)
+			first.Status.Members = []client.Member{{Node: "n1", Voter: true}, {Node: "n2", Voter: true}, {Node: "n3"}}
+			return WriteStatus(w, f, NewCluster([]Node{first, down("n2"), replica}))
+		}},
+		{"members", func(w io.Writer, f Format) error {
+			n1 := admin.MemberInfo{
+				Member: client.Member{Node: "n1", Address: "10.0.0.1:7411", Voter: true}, Leader: true, Connected: true, Disk: "6b1f",
+			}
+			n2 := admin.MemberInfo{Member: client.Member{Node: "n2", Address: "10.0.0.2:7411"}, Connected: true, Disk: "0c9d"}
+			n3 := admin.MemberInfo{Member: client.Member{Node: "n3", Address: "10.0.0.3:7411"}, Joining: true}
+			n4 := admin.MemberInfo{Member: client.Member{Node: "n4", Address: "10.0.0.4:7411"}, Joining: true, Replaces: "n1"}
+			return WriteMembers(w, f, []admin.MemberInfo{n1, n2, n3, n4})
+		}},
+		{"status_hidden", func(w io.Writer, f Format) error {
+			n := node("n1", "leader", 98)
+			n.Status.CountsHidden, n.Status.Sessions, n.Status.Locks, n.Status.Waiters, n.Status.LastToken = true, 0, 0, 0, 0
+			return WriteStatus(w, f, NewCluster([]Node{n}))
+		}},
+		{"usage", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsage(&rights)) }},
+		{"usage_none", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsage(&admin.Access{})) }},
+		{"left", func(w io.Writer, f Format) error {
+			return WriteLeftovers(w, f, Leftovers{Leftovers: []Leftover{
+				{Leftover: admin.Leftover{Path: "/a", Kind: admin.LeftoverLock, Token: 7, Principal: "team-a"}, Freed: true},
+				{Leftover: admin.Leftover{Path: "/a", Kind: admin.LeftoverLockDelay, Token: 8, Principal: "team-a"}},
+				{Leftover: admin.Leftover{Path: "/b", Kind: admin.LeftoverValue, Principal: "team-a"}, Problem: "the lock is not free"},
+			}, Read: rights.Read})
+		}},
+		{"left_none", func(w io.Writer, f Format) error { return WriteLeftovers(w, f, Leftovers{}) }},
+		{"acl", func(w io.Writer, f Format) error { return WriteAccess(w, f, NewAccess(&rights)) }},
+		{"acl_own", func(w io.Writer, f Format) error {
+			own := admin.Access{ACL: admin.ACL{Rules: rights.Rules[1:2]}, Principal: "team-a", Read: rights.Read}
+			return WriteAccess(w, f, NewAccess(&own))
+		}},
+		{"acl_none", func(w io.Writer, f Format) error {
+			return WriteAccess(w, f, NewAccess(&admin.Access{Operator: true, Read: rights.Read}))
+		}},
+		{"acl_change", func(w io.Writer, f Format) error {
+			return WriteAccessChange(w, f, AccessChange{
+				Removed: rights.Rules[1:2], Added: []admin.AccessRule{},
+				Losses: []access.Loss{{
+					Principal: "team-a", Held: []string{"/team-a/1", "/team-a/2", "/team-a/3", "/team-a/4"},
+					Waiting: []string{"/team-a/5"}, Everything: true,
+				}},
+			})
+		}},
+		{"acl_change_bounds", func(w io.Writer, f Format) error {
+			return WriteAccessChange(w, f, AccessChange{
+				Changed: true, Added: []admin.AccessRule{}, Removed: []admin.AccessRule{},
+				RemovedQuotas: []admin.Quota{{Principal: "ci", Locks: 5}},
+				AddedQuotas:   []admin.Quota{{Principal: "ci", Locks: 50, Requests: 2000, PriorityBelow: 1}, {Namespace: "/", Locks: 7}},
+				Revoked:       []admin.RevokedCertificate{{Principal: "ann", Before: noon}},
+				Readmitted:    []admin.RevokedCertificate{{Principal: "bob", Serial: "5f0a"}, {Serial: "91"}},
+			})
+		}},
+		{"acl_test", func(w io.Writer, f Format) error {
+			return WriteAccessTest(w, f,
+				AccessTest{Principal: "team-a", Right: admin.RightValue, Path: "/team-a/1", Allowed: true, Rule: rights.Rules[1]})
+		}},
+		{"acl_test_no", func(w io.Writer, f Format) error {
+			return WriteAccessTest(w, f, AccessTest{Principal: "team-b", Right: admin.RightValue, Path: "/team-a/1"})
+		}},
+		{"status_waits", func(w io.Writer, f Format) error {
+			wiped := node("n3", "follower", 0)
+			wiped.Status.ClusterID, wiped.Status.Waits = "", "n3 has an empty disk"
+			return WriteStatus(w, f, NewCluster([]Node{node("n1", "leader", 98), node("n2", "follower", 98), wiped}))
+		}},
+		{"status_restored", func(w io.Writer, f Format) error {
+			first := node("n1", "follower", 98)
+			first.Status.Members = []client.Member{{Node: "n1", Voter: true}}
+			first.Status.Waits = "n1 has begun a new epoch, and serves as soon as 2 of its members have the data: start n2 and n3"
+			return WriteStatus(w, f, NewCluster([]Node{first}))
+		}},
+		{"status_removed", func(w io.Writer, f Format) error {
+			leader := node("n1", "leader", 98)
+			leader.Status.Members = []client.Member{{Node: "n1", Voter: true}, {Node: "n2", Voter: true}}
+			return WriteStatus(w, f, NewCluster([]Node{leader, down("n2"), node("n3", "candidate", 90)}))
+		}},
+		{"status_not_formed", func(w io.Writer, f Format) error {
+			first := node("n1", "follower", 0)
+			first.Status.ClusterID, first.Status.Waits = "", "n1 waits for n2"
+			return WriteStatus(w, f, NewCluster([]Node{first, down("n2")}))
+		}},
+		{"history", func(w io.Writer, f Format) error {
+			return WriteHistory(w, f, past, HistoryView{Prefix: "/", Since: noon.Add(-time.Hour), Zone: time.UTC})
+		}},
+		{"history_of_one_lock", func(w io.Writer, f Format) error {
+			one := admin.History{Records: past.Records[:2], Missing: past.Missing[:1], Nodes: past.Nodes[:1]}
+			return WriteHistory(w, f, &one, HistoryView{Prefix: "/deploy", Zone: time.UTC})
+		}},
+		{"history_none", func(w io.Writer, f Format) error {
+			none := admin.History{Records: []admin.HistoryRecord{}, Missing: []admin.HistoryGap{{FromStart: true}}, Nodes: past.Nodes[:1]}
+			return WriteHistory(w, f, &none, HistoryView{Prefix: "/deploy", Zone: time.UTC})
+		}},
+		{"config", func(w io.Writer, f Format) error { return WriteConfig(w, f, config) }},
+		{"config_unusable", func(w io.Writer, f Format) error {
+			return WriteConfig(w, f, Config{Clusters: []ConfiguredCluster{}, Problem: "no cluster is known"})
+		}},
+		{"status_nobody", func(w io.Writer, f Format) error { return WriteStatus(w, f, NewCluster([]Node{down("n1")})) }},
+		{"event_granted", event(client.Event{
+			Position: at, Kind: client.EventGranted, Time: 5 * second, Path: "/a", Session: 7, Owner: 1 << 32,
+			Mode: client.ModeExclusive, Token: 9, Floor: 8, Count: 1, Waiter: 4, Until: 65 * second,
+		})},
+		{"event_leadership", event(client.Event{Position: at, Kind: client.EventLeadershipBegan, Node: "n2", Term: 4})},
+		{"event_ended", event(client.Event{
+			Position: at, Kind: client.EventGrantEnded, Path: "/a", Session: 7, Mode: client.ModeShared, Token: 9, Reason: client.EndSessionExpired,
+		})},
+		{"event_value", event(client.Event{
+			Position: at, Kind: client.EventValueSet, Path: "/a", Session: 7, Token: 9, Value: &client.Value{Data: []byte("node 3"), Version: 10},
+		})},
+		{"event_listing", event(client.Event{Position: at, Kind: client.EventListing, Locks: locks.Locks})},
+		{"gap", func(w io.Writer, f Format) error {
+			return WriteGap(w, f, &client.CompactedError{Oldest: position(40, 0), Locks: locks.Locks[1:2], Position: at})
+		}},
+	} {
+		for _, format := range Formats() {
+			t.Run(c.name+"/"+format, func(t *testing.T) {
+				var b bytes.Buffer
+				err := c.write(&b, Format(format))
+				if nothing := new(EmptyError); errors.As(err, &nothing) {
+					require.Empty(t, b.String(), "scripts take it for an entry")
+					b.WriteString("on standard error: " + nothing.Error())
+				} else {
+					require.NoError(t, err)
+				}
+				file := filepath.Join("testdata", c.name+"."+format)
+				if *update {
+					require.NoError(t, os.WriteFile(file, b.Bytes(), 0o644))
+				}
+				want, err := os.ReadFile(file)
+				require.NoError(t, err, "run the test with -update to make it")
+				assert.Equal(t, string(want), b.String())
+			})
+		}
+	}
+}
+
+func TestSpan(t *testing.T) {
+	for _, c := range []struct {
+		d    time.Duration
+		want string
+	}{
+		{-time.Second, "0s"},
+		{0, "0ms"},
+		{350 * time.Millisecond, "350ms"},
+		{2 * time.Second, "2s"},
+		{2340 * time.Millisecond, "2.3s"},
+		{45*time.Second + 300*time.Millisecond, "45s"},
+		{75 * time.Second, "1m15s"},
+		{2 * time.Minute, "2m"},
+		{93 * time.Minute, "1h33m"},
+		{49 * time.Hour, "2d1h"},
+	} {
+		t.Run(c.want, func(t *testing.T) { assert.Equal(t, c.want, span(c.d)) })
+	}
+}
+
+func TestSetFormat(t *testing.T) {
+	cmd := new(cobra.Command)
+	got, set := OutputFlag(cmd), cmd.Flag("output").Value.Set
+	for _, f := range Formats() {
+		require.NoError(t, set(f))
+		assert.Equal(t, f, string(*got))
+	}
+	require.ErrorContains(t, set("jsn"), `did you mean "json"?`)
+}
+
+// A deposed leader that does not know it yet must not be shown as the leader.
+func TestLeaderOfTheHighestTermCounts(t *testing.T) {
+	old, current := node("n1", "leader", 90), node("n2", "leader", 95)
+	current.Status.Term = 5
+	for _, nodes := range [][]Node{{old, current}, {current, old}} {
+		assert.Equal(t, "n2", NewCluster(nodes).Leader)
+	}
+}
+
+func position(index uint64, n uint32) client.Position {
+	p, err := client.ParsePosition(fmt.Sprintf("%d.%d", index, n))
+	if err != nil {
+		panic(err)
+	}
+	return p
+}
+
+// A label of another client must not break a line or control the terminal.
+func TestTextsOfOthersAreHarmless(t *testing.T) {
+	sessions := []client.SessionInfo{{Session: 11, Label: "eva\n\x1b[31m"}}
+	var out bytes.Buffer
+	require.NoError(t, WriteSessions(&out, Table, Sessions{Sessions: sessions}))
+	assert.Equal(t, 2, strings.Count(out.String(), "\n"))
+	x := &inspect.Explanation{Sessions: sessions, Lock: client.LockInfo{Path: "/a", Holders: []client.GrantInfo{{Session: 11}}}}
+	assert.Contains(t, Held(x), `eva\n\x1b[31m`)
+	assert.NotContains(t, out.String()+Held(x), "\x1b")
+}
+
+// What `lockstep acl` prints can be loaded again.
+func TestPrintedRightsCanBeLoaded(t *testing.T) {
+	for _, format := range []Format{YAML, JSON} {
+		var b bytes.Buffer
+		require.NoError(t, WriteAccess(&b, format, NewAccess(&rights)))
+		got, version, err := access.Parse(b.Bytes())
+		require.NoError(t, err)
+		assert.Equal(t, rights.ACL, got)
+		assert.Equal(t, rights.Version, version)
+	}
+}
+
+// Log times mean nothing in other logs.
+func TestLogTimesHaveATimeOfDay(t *testing.T) {
+	noon := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	text := string(addTimes([]byte("{\n  \"since_ns\": 25000000000,\n  \"time_ns\": 0,\n"+
+		"  \"ttl_ns\": 5,\n  \"label\": \"\\n  \\\"since_ns\\\": 1\"\n}"), clockOf(20*second, noon)))
+	assert.JSONEq(t, `{"since_time":"2026-03-01T12:00:05Z","since_ns":25000000000,"time":"2026-03-01T11:59:40Z","time_ns":0,`+
+		`"ttl_ns":5,"label":"\n  \"since_ns\": 1"}`, text)
+	var b bytes.Buffer
+	require.NoError(t, WriteEvent(&b, Table, client.Event{Kind: client.EventGranted, Path: "/a", Clock: noon}))
+	assert.Contains(t, b.String(), noon.Local().Format("2006-01-02T15:04:05.000"))
+}
+
+func TestSessionsAreSummedForEachPrincipal(t *testing.T) {
+	l := Sessions{Sessions: []client.SessionInfo{
+		{Principal: "a", Requests: 2, Grants: 1}, {Principal: "b", Requests: 40}, {Principal: "a", Requests: 1, Grants: 2},
+	}}
+	l.Sum()
+	assert.Equal(t,
+		[]PrincipalSum{{Principal: "b", Sessions: 1, Requests: 40}, {Principal: "a", Sessions: 2, Requests: 3, Grants: 3}}, l.Principals)
+}

@@ -1,0 +1,235 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"lockstep/api/routes"
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/admin/federation"
+	"lockstep/internal/prose"
+)
+
+// Routes is the output of `lockstep routes`.
+type Routes struct {
+	Federation string          `json:"federation"`
+	Routes     []Route         `json:"routes"`
+	Clusters   []RoutesCluster `json:"clusters"`
+	// Differences and Drains are only known to operators.
+	Differences []federation.Difference `json:"differences,omitempty"`
+	Drains      []admin.Drain           `json:"drains,omitempty"`
+	Findings    []admin.Finding         `json:"findings"`
+}
+
+// Route is a range with its cluster. Its State is "served", "no owner" or "no answer".
+type Route struct {
+	routes.Range
+	Cluster string `json:"cluster"`
+	State   string `json:"state"`
+}
+
+// RoutesCluster is a cluster of a federation. Its State is "active", "leaving", "unconfirmed" or "no answer".
+type RoutesCluster struct {
+	Name      string   `json:"name"`
+	State     string   `json:"state"`
+	Addresses []string `json:"addresses"`
+}
+
+const noAnswer = "no answer"
+
+// NewRoutes describes a federation, with the routes at and below a prefix. explain describes an error in one line.
+func NewRoutes(s *federation.Status, prefix string, explain func(error) string) Routes {
+	v := Routes{Federation: s.Federation, Routes: []Route{}, Findings: []admin.Finding{}}
+	silent := map[string]bool{}
+	for _, m := range s.Clusters {
+		silent[m.Name] = m.Err != nil
+		v.addCluster(m, explain)
+	}
+	unserved := s.Unserved()
+	var ownerless []string
+	for _, r := range s.Routes.Below(prefix) {
+		state := cmp.Or(onlyIf(silent[r.Cluster], noAnswer), onlyIf(slices.Contains(unserved, r), "no owner"), "served")
+		v.addRoute(Route{r.Range, r.Cluster, state})
+	}
+	for _, r := range v.Routes {
+		if r.State == "no owner" {
+			ownerless = append(ownerless, r.String())
+		}
+	}
+	if len(ownerless) > 0 {
+		v.Findings = append(v.Findings, admin.Finding{
+			Critical: true, What: "No cluster serves " + strings.Join(ownerless, ", ") + ".",
+			Remedy: "Unless a move is running, run `lockstep routes sync`.",
+		})
+	}
+	return v
+}
+
+func (v *Routes) addCluster(m federation.Member, explain func(error) string) {
+	state := m.State().String()
+	switch {
+	case m.Err != nil:
+		state = noAnswer
+		v.Findings = append(v.Findings, admin.Finding{
+			Critical: true, What: prose.Capitalize(explain(m.Err)) + ".",
+			Remedy: `Start its nodes. If it is gone for good, see "Restoring a cluster" in docs/scaling.md.`,
+		})
+	case !m.Table.Confirmed:
+		state = "unconfirmed"
+		remedy := "Run `lockstep routes sync`."
+		if len(m.Table.Routes) == 0 {
+			remedy = "If it has lost its data, wait until its old holders have stopped. " +
+				"Run `lockstep routes add` with its address at another cluster. If it is the first: `lockstep routes init --help`."
+		}
+		v.Findings = append(v.Findings, admin.Finding{
+			Critical: true, What: "Cluster " + m.Name + " is new, wiped or restored, and serves no path until it is confirmed.", Remedy: remedy,
+		})
+	case m.State() == routes.Leaving:
+		v.Findings = append(v.Findings, admin.Finding{
+			What:   "Cluster " + m.Name + " is leaving, and takes no ranges.",
+			Remedy: "To finish: `lockstep routes remove " + prose.ShellQuote(m.Name) + "`.",
+		})
+	}
+	v.Clusters = append(v.Clusters, RoutesCluster{m.Name, state, nonNil(m.Addresses)})
+	if m.Drain.Number != 0 {
+		v.Drains = append(v.Drains, m.Drain)
+	}
+}
+
+// addRoute joins adjacent slots that differ only in when they have moved.
+func (v *Routes) addRoute(r Route) {
+	if n := len(v.Routes); n > 0 {
+		if last := &v.Routes[n-1]; last.Prefix == r.Prefix && last.Cluster == r.Cluster && last.State == r.State {
+			last.Slots += r.Slots
+			return
+		}
+	}
+	v.Routes = append(v.Routes, r)
+}
+
+// AddDifferences adds the differences, and a finding for each.
+func (v *Routes) AddDifferences(all []federation.Difference) {
+	v.Differences = all
+	for _, d := range all {
+		v.Findings = append(v.Findings, admin.Finding{
+			What:   fmt.Sprintf("Clusters %s and %s have different %s.", d.From, d.Cluster, strings.Join(d.In, ", ")),
+			Remedy: "Copy those of the cluster that is right: `lockstep routes sync --from CLUSTER`.",
+		})
+	}
+}
+
+// Critical reports whether some paths may be unavailable.
+func (v *Routes) Critical() bool { return critical(v.Findings) }
+
+func critical(all []admin.Finding) bool {
+	return slices.ContainsFunc(all, func(f admin.Finding) bool { return f.Critical })
+}
+
+// WriteRoutes prints the routes and the clusters.
+func WriteRoutes(w io.Writer, f Format, v Routes) error {
+	if f != Table {
+		return Document(w, f, v)
+	}
+	ranges, clusters := newTable("RANGE", "CLUSTER", "STATE"), newTable("CLUSTER", "STATE", "ADDRESSES")
+	for _, r := range v.Routes {
+		ranges.add(r.String()+onlyIf(r.Prefix == routes.Root, " (all other paths)"), r.Cluster, r.State)
+	}
+	for _, c := range v.Clusters {
+		clusters.add(c.Name, c.State, strings.Join(c.Addresses, ","))
+	}
+	var p page
+	p.section("", ranges)
+	p.section(onlyIf(len(v.Routes) > 0, "\n"), clusters)
+	p.printf("\nFederation %s has %s.\n", v.Federation, counted(len(v.Clusters), "cluster"))
+	for _, d := range v.Drains {
+		p.printf("%s is moving to %s, and new requests wait.\n", d.Range.String(), d.To)
+	}
+	p.findings(v.Findings)
+	return p.print(w)
+}
+
+func (p *page) findings(all []admin.Finding) {
+	for _, f := range all {
+		p.printf("%s\n  %s\n", f.What, f.Remedy)
+	}
+}
+
+// Moves is the output of the commands that move ranges.
+type Moves struct {
+	DryRun bool `json:"dry_run"`
+	// Steps has those that were made, or would be.
+	Steps []MoveStep `json:"steps"`
+	// Busy is the step whose range did not become idle.
+	Busy *MoveStep `json:"busy,omitempty"`
+}
+
+// MoveStep is a step with the sessions that hold its locks.
+type MoveStep struct {
+	federation.Step
+	Sessions []client.SessionInfo `json:"sessions,omitempty"`
+}
+
+const whatCallersSee = `
+Nothing was changed. During a move, holders go on, and new requests for the range wait. Afterwards:
+  - lockstep, and the clients for Go, Python and TypeScript, follow by themselves. They must be able to reach the new cluster.
+  - A session that a Go program has opened with NewSession stays behind, and gets ReasonMoved. Open it on Client.For(ctx, path).
+  - HTTP callers, such as Terraform, get 503 during the move, and then 421 with the new addresses. Point them there.
+  - Clients from before federations get an error, and never a wrong grant.
+  - One request can no longer name locks of both clusters, and nested locks in both need a limit on their wait.
+`
+
+// WriteMoves prints what a dry run has found, or what was in the way. A table leaves out the steps that were made: see WriteMoved.
+func WriteMoves(w io.Writer, f Format, m Moves) error {
+	if f != Table {
+		m.Steps = nonNil(m.Steps)
+		return Document(w, f, m)
+	}
+	var p page
+	if m.Busy != nil {
+		p.inTheWay(m.Busy)
+	}
+	if !m.DryRun || len(m.Steps) == 0 {
+		return p.print(w)
+	}
+	for _, s := range m.Steps {
+		p.printf("Would move %s from %s to %s: %s (%s), %s in use.\n", s.Range.String(), s.From, s.To,
+			counted(s.State.Values, "value"), prose.Size(int64(s.State.ValueBytes)), counted(s.State.Busy, "lock"))
+		p.inTheWay(&s)
+	}
+	p.WriteString(whatCallersSee)
+	if slices.ContainsFunc(m.Steps, func(s MoveStep) bool { return s.Range.Prefix == routes.Root || s.Range.Prefix == "/redis" }) {
+		p.printf("  - If /redis moves, Redis clients get an error that names the new cluster. Point them to its Redis port.\n")
+	}
+	return p.print(w)
+}
+
+// WriteMoved prints a line for a step that was made.
+func WriteMoved(w io.Writer, s federation.Step) error {
+	return Fprintf(w, "Moved %s from %s to %s: %s, paused for %s.\n", s.Range.String(), s.From, s.To,
+		counted(s.Copied, "value"), span(s.Paused))
+}
+
+// inTheWay lists the locks for which a step has to wait.
+func (p *page) inTheWay(s *MoveStep) {
+	t, who := newTable("IN USE", "HOLDER", "SESSION>", "HELD>", "ENDS", "WAITERS>"), labelsOf(s.Sessions)
+	for _, l := range s.State.Locks {
+		for _, h := range l.Holders {
+			ends := cmp.Or(onlyIf(h.Persistent, "persistent"), endOf(&h, l.Now))
+			t.add(l.Path, who.holder(&h), unlessZero(h.Session), span(l.Now.Sub(h.SinceTime)), ends, number(l.Waiters))
+		}
+		for _, d := range l.LockDelays {
+			t.add(l.Path, "a lock delay", "", "", until(d.Until, l.Now), number(l.Waiters))
+		}
+		if len(l.Holders)+len(l.LockDelays) == 0 {
+			t.add(l.Path, "", "", "", "", number(l.Waiters))
+		}
+	}
+	p.section("", t)
+	if more := s.State.Busy - uint64(len(s.State.Locks)); more > 0 {
+		p.printf("... and %d more; to see all: lockstep locks %s\n", more, prose.ShellQuote(s.Range.Prefix))
+	}
+}

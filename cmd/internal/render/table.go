@@ -1,0 +1,93 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"lockstep/internal/prose"
+)
+
+// none is the text of an empty cell.
+const none = "-"
+
+// table has rows of cells below a header. A title that ends in > aligns its column to the right, as numbers need.
+type table struct {
+	head []string
+	rows [][]string
+}
+
+func newTable(head ...string) *table { return &table{head: head} }
+
+// add adds a row. Cells that are left out at its end are empty.
+func (t *table) add(cells ...string) {
+	row := make([]string, len(t.head))
+	for i := range row {
+		row[i] = none
+		if i < len(cells) && cells[i] != "" {
+			row[i] = prose.Escape(cells[i])
+		}
+	}
+	t.rows = append(t.rows, row)
+}
+
+// column removes a column unless it is needed.
+func (t *table) column(title string, needed bool) {
+	if needed {
+		return
+	}
+	at := slices.Index(t.head, title)
+	t.head = slices.Delete(slices.Clone(t.head), at, at+1)
+	for i, row := range t.rows {
+		t.rows[i] = slices.Delete(row, at, at+1)
+	}
+}
+
+// section prints a heading and a table, unless the table has no rows.
+func (p *page) section(before string, t *table) {
+	if len(t.rows) > 0 {
+		p.WriteString(before)
+		p.table(t)
+	}
+}
+
+func (p *page) table(t *table) {
+	titles, widths := make([]string, len(t.head)), make([]int, len(t.head))
+	all := append([][]string{titles}, t.rows...)
+	for i, title := range t.head {
+		titles[i] = strings.TrimSuffix(title, ">")
+		for _, row := range all {
+			widths[i] = max(widths[i], utf8.RuneCountInString(row[i]))
+		}
+		if titles[i] == title {
+			widths[i] = -widths[i] // fmt then aligns to the left
+		}
+	}
+	for _, row := range all {
+		line := ""
+		for i, c := range row {
+			line += fmt.Sprintf("%*s  ", widths[i], c)
+		}
+		p.WriteString(strings.TrimRight(line, " ") + "\n")
+	}
+}
+
+func onlyIf(condition bool, text string) string { return prose.If(condition, text) }
+
+// integer is any type in which answers count things.
+type integer interface{ ~int | ~uint32 | ~uint64 }
+
+func number[N integer](n N) string { return strconv.FormatUint(uint64(n), 10) }
+
+// unlessZero formats n, or returns "" if it is 0.
+func unlessZero[N integer](n N) string { return onlyIf(n != 0, number(n)) }
+
+func counted[N integer](n N, noun string) string { return prose.Count(n, noun) }
+
+func onOff(on bool) string { return cmp.Or(onlyIf(on, "on"), "off") }
+
+func span(d time.Duration) string { return prose.Duration(d) }

@@ -1,0 +1,301 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/client/inspect"
+	"lockstep/internal/prose"
+)
+
+// TopOrder is the order of the locks in `lockstep top`.
+type TopOrder string
+
+// The orders, the largest first.
+const (
+	ByQueue TopOrder = "queue"
+	ByWait  TopOrder = "wait"
+	ByHold  TopOrder = "hold"
+	// ByRequests concerns the sessions and the principals.
+	ByRequests TopOrder = "requests"
+)
+
+var topOrders = []string{string(ByQueue), string(ByWait), string(ByHold), string(ByRequests)}
+
+// SortFlag adds the flag --sort to the command and returns its value.
+func SortFlag(cmd *cobra.Command) *TopOrder {
+	f := choice[TopOrder]{value: new(ByQueue), kind: "order", what: "order", of: topOrders}
+	return f.define(cmd, "sort", "", "order: ")
+}
+
+// Next returns the order after this one.
+func (o TopOrder) Next() TopOrder {
+	return TopOrder(topOrders[(slices.Index(topOrders, string(o))+1)%len(topOrders)])
+}
+
+// Top is the output of `lockstep top`.
+type Top struct {
+	Cluster Cluster `json:"cluster"`
+	// Period is the time to which the rates refer. It is 0 in the first sample, which has no rates.
+	Period time.Duration `json:"period_ns"`
+	// Grants is the number of grants and conversions per second.
+	Grants float64 `json:"grants_per_second"`
+	// Requests has the requests per second that each node received from its own clients.
+	Requests map[string]float64 `json:"requests_per_second"`
+	Locks    []TopLock          `json:"locks"`
+	Sessions []TopSession       `json:"sessions"`
+	// Principals are those that use most. A client that is not an operator sees only itself.
+	Principals []PrincipalUsage `json:"principals"`
+	// Jeopardy is the number of sessions in jeopardy.
+	Jeopardy int             `json:"sessions_in_jeopardy"`
+	Read     client.ReadInfo `json:"read"`
+	// Clusters is empty without a federation. With one, Cluster and Read are those of the first, and the other fields cover all.
+	Clusters []TopCluster `json:"clusters,omitempty"`
+}
+
+// TopCluster is the part of a Top that its headline shows.
+type TopCluster struct {
+	Cluster
+	Grants   float64 `json:"grants_per_second"`
+	Jeopardy int     `json:"sessions_in_jeopardy"`
+}
+
+// JoinTops joins the samples of the clusters of a federation. A principal has a row for each, because quotas count in each cluster.
+func JoinTops(parts []Top) Top {
+	all := Top{Cluster: parts[0].Cluster, Read: parts[0].Read, Requests: map[string]float64{}, Locks: []TopLock{}, Sessions: []TopSession{}}
+	for _, t := range parts {
+		all.Clusters = append(all.Clusters, TopCluster{t.Cluster, t.Grants, t.Jeopardy})
+		all.Period = max(all.Period, t.Period)
+		all.Grants += t.Grants
+		all.Jeopardy += t.Jeopardy
+		maps.Copy(all.Requests, t.Requests)
+		all.Locks = append(all.Locks, t.Locks...)
+		all.Sessions = append(all.Sessions, t.Sessions...)
+		for _, p := range t.Principals {
+			p.Cluster = t.Cluster.Cluster
+			all.Principals = append(all.Principals, p)
+		}
+	}
+	slices.SortStableFunc(all.Principals, func(a, b PrincipalUsage) int { return cmp.Compare(b.Memory+b.ValueBytes, a.Memory+a.ValueBytes) })
+	return all
+}
+
+func (t *Top) clusters() []TopCluster {
+	if len(t.Clusters) == 0 {
+		return []TopCluster{{t.Cluster, t.Grants, t.Jeopardy}}
+	}
+	return t.Clusters
+}
+
+// Nodes returns the nodes of all clusters.
+func (t *Top) Nodes() (all []Node) {
+	for _, c := range t.clusters() {
+		all = append(all, c.Nodes...)
+	}
+	return all
+}
+
+// TopLock is a lock that is held or waited for.
+type TopLock struct {
+	Path    string      `json:"path"`
+	Cluster string      `json:"cluster,omitempty"`
+	Mode    client.Mode `json:"mode,omitempty"`
+	// Waiters is the length of the queue. Waited is how long the first of them has waited, and Waiter its client.
+	Waiters uint32        `json:"waiters"`
+	Waited  time.Duration `json:"waited_ns"`
+	Waiter  string        `json:"waiter,omitempty"`
+	// Attempts shows callers that poll. If all of them have been refused for longer than the first waiter has waited, Waited is that time.
+	Attempts client.Attempts `json:"attempts,omitzero"`
+	// Holders is the number of holders. Held is how long the first of them has held the lock, and Holder its client.
+	Holders int           `json:"holders"`
+	Held    time.Duration `json:"held_ns"`
+	Holder  string        `json:"holder,omitempty"`
+	// Ends says when that holder's grant ends, if it belongs to a lease.
+	Ends string `json:"ends,omitempty"`
+}
+
+// minShownRate is the lowest request rate at which a session without locks is shown.
+const minShownRate = 0.1
+
+// TopSession is a session with locks, waiting requests, or other requests.
+type TopSession struct {
+	Session   client.SessionID `json:"session"`
+	Cluster   string           `json:"cluster,omitempty"`
+	State     client.State     `json:"state"`
+	Label     string           `json:"label,omitempty"`
+	Principal string           `json:"principal"`
+	Grants    uint32           `json:"grants"`
+	Waiters   uint32           `json:"waiters"`
+	Silence   time.Duration    `json:"silence_ns,omitempty"`
+	// Requests is the recent number of requests per second, and Address where they come from.
+	Requests float64 `json:"requests_per_second"`
+	Address  string  `json:"address,omitempty"`
+}
+
+// AddLocks adds the locks of a search that t does not have yet.
+func (t *Top) AddLocks(found *inspect.FoundLocks) {
+	t.Locks, t.Read = nonNil(t.Locks), found.Read
+	who, now := labelsOf(found.Sessions), found.Read.Now
+	for _, l := range found.Locks {
+		idle := len(l.Holders) == 0 && l.Waiters == 0 && l.Attempts.Refused == 0 // a lock delay or a value
+		if idle || slices.ContainsFunc(t.Locks, func(known TopLock) bool { return known.Path == l.Path }) {
+			continue
+		}
+		row := TopLock{Path: l.Path, Waiters: l.Waiters, Attempts: l.Attempts, Holders: len(l.Holders) + int(l.MoreHolders)}
+		row.Cluster = l.Cluster
+		for _, h := range l.Holders {
+			if held := t.Read.Passed(h.SinceTime, now); row.Holder == "" || held > row.Held {
+				row.Held = max(held, 0)
+				row.Holder = who.holder(&h)
+				row.Mode = h.Mode
+				row.Ends = onlyIf(h.Lease, endOf(&h, now))
+			}
+		}
+		if l.WaitingSession != 0 {
+			row.Waited, row.Waiter = max(t.Read.Passed(l.WaitingSince, now), 0), who.of(l.WaitingSession)
+		}
+		if since := l.Attempts.RefusedSince; since != 0 && (row.Waiter == "" || since < l.WaitingSince) {
+			row.Waited, row.Waiter = max(t.Read.Passed(since, now), 0), "(polling)"
+		}
+		t.Locks = append(t.Locks, row)
+	}
+}
+
+// AddSessions adds the sessions that are in use, and that t does not have yet.
+func (t *Top) AddSessions(sessions []client.SessionInfo) {
+	t.Sessions = nonNil(t.Sessions)
+	for _, s := range sessions {
+		if slices.ContainsFunc(t.Sessions, func(known TopSession) bool { return known.Session == s.Session }) {
+			continue
+		}
+		if !s.Lease && (s.Grants+s.Waiters > 0 || s.Requests >= minShownRate) {
+			t.Sessions = append(t.Sessions, TopSession{
+				Session: s.Session, Cluster: s.Cluster, State: s.State, Label: prose.Escape(s.Label), Principal: s.Principal,
+				Grants: s.Grants, Waiters: s.Waiters, Silence: s.Silence, Requests: s.Requests, Address: s.Address,
+			})
+		}
+	}
+}
+
+// Sort sorts the locks by the given order, and the sessions by their number of locks and waiting requests.
+func (t *Top) Sort(by TopOrder) {
+	key := func(l *TopLock) time.Duration {
+		switch by {
+		case ByWait:
+			return l.Waited
+		case ByHold:
+			return l.Held
+		case ByQueue, ByRequests:
+		}
+		return time.Duration(l.Waiters)
+	}
+	slices.SortStableFunc(t.Locks, func(a, b TopLock) int {
+		return cmp.Or(cmp.Compare(key(&b), key(&a)), cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(b.Attempts.Refused, a.Attempts.Refused),
+			cmp.Compare(b.Held, a.Held), cmp.Compare(a.Path, b.Path))
+	})
+	slices.SortStableFunc(t.Sessions, func(a, b TopSession) int {
+		return cmp.Or(cmp.Compare(b.Grants, a.Grants), cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(a.Session, b.Session))
+	})
+	if by == ByRequests {
+		slices.SortStableFunc(t.Sessions, func(a, b TopSession) int { return cmp.Compare(b.Requests, a.Requests) })
+		slices.SortStableFunc(t.Principals, func(a, b PrincipalUsage) int { return cmp.Compare(b.Requests, a.Requests) })
+	}
+}
+
+// Cut keeps the first locks and sessions, at most limit of each.
+func (t *Top) Cut(limit int) {
+	t.Locks = t.Locks[:min(limit, len(t.Locks))]
+	t.Sessions = t.Sessions[:min(limit, len(t.Sessions))]
+	t.Principals = t.Principals[:min(limit, len(t.Principals))]
+}
+
+// WriteTop prints a sample.
+func WriteTop(w io.Writer, f Format, t Top, by TopOrder) error {
+	if f != Table {
+		return Document(w, f, t)
+	}
+	var p page
+	for _, c := range t.clusters() {
+		p.printf("%s\n", t.headline(c))
+	}
+	p.printf("\n")
+	nodes := newTable("NODE", "ROLE", "LAG>", "CLIENTS>", "REQUESTS/S>", "UP>", "VERSION")
+	for _, n := range t.Nodes() {
+		if n.Status == nil {
+			nodes.add(n.Node, "no answer")
+			continue
+		}
+		rate, known := t.Requests[n.Node]
+		nodes.add(n.Node, n.Status.Role, number(n.Lag), number(n.Status.Clients), onlyIf(known, fmt.Sprintf("%.0f", rate)),
+			span(n.Status.Uptime), n.Status.Version)
+	}
+	locks := newTable("LOCK", "CLUSTER", "WAITERS>", "REFUSED>", "WAITED>", "FIRST WAITER", "MODE", "HELD>", "ENDS", "HOLDER")
+	for _, l := range t.Locks {
+		holder := l.Holder + onlyIf(l.Holders > 1, fmt.Sprintf(" and %d more", l.Holders-1))
+		locks.add(l.Path, l.Cluster, number(l.Waiters), refusedShare(l.Attempts), onlyIf(l.Waiter != "", span(l.Waited)), l.Waiter,
+			onlyIf(l.Holders > 0, l.Mode.String()), onlyIf(l.Holders > 0, span(l.Held)), l.Ends, holder)
+	}
+	locks.column("REFUSED>", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.Attempts.Refused > 0 }))
+	locks.column("ENDS", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.Ends != "" }))
+	sessions := newTable("SESSION>", "CLUSTER", "STATE", "LOCKS>", "WAITING>", "REQUESTS/S>", "SILENT>", "LABEL", "PRINCIPAL", "ADDRESS")
+	for _, s := range t.Sessions {
+		sessions.add(number(s.Session), s.Cluster, s.State.String(), number(s.Grants), number(s.Waiters), perSecond(s.Requests),
+			onlyIf(s.Silence > 0, span(s.Silence)), s.Label, s.Principal, s.Address)
+	}
+	locks.column("CLUSTER", len(t.Clusters) > 0)
+	sessions.column("CLUSTER", len(t.Clusters) > 0)
+	p.table(nodes)
+	if by == ByRequests { // a screen cuts off what comes last
+		p.section("\nSessions by requests:\n", sessions)
+		p.section("\nPrincipals by requests:\n", usageTable(t.Principals))
+		p.section("\nLocks by queue:\n", locks)
+	} else {
+		p.section("\nLocks by "+string(by)+":\n", locks)
+		p.section("\nSessions by locks:\n", sessions)
+		p.section("\nPrincipals by memory:\n", usageTable(t.Principals))
+	}
+	return p.print(w)
+}
+
+// headline sums up the cluster in one line.
+func (t *Top) headline(c TopCluster) string {
+	if c.Problem != "" {
+		return c.Cluster.Cluster + ": MISSING BELOW: " + c.Problem
+	}
+	s := "no leader with a quorum"
+	if c.Quorum {
+		s = c.Leader + " leads"
+	}
+	for _, n := range c.Nodes {
+		if n.Status == nil || c.Leader != "" && n.Node != c.Leader {
+			continue
+		}
+		s += " · " + counted(n.Status.Sessions, "session") + onlyIf(c.Jeopardy > 0, fmt.Sprintf(" (%d in jeopardy)", c.Jeopardy))
+		s += andLeases(" · ", n.Status.Leases)
+		s += fmt.Sprintf(" · %s · %s", counted(n.Status.Locks, "lock"), counted(n.Status.Waiters, "waiter"))
+		break
+	}
+	s += onlyIf(t.Period > 0, fmt.Sprintf(" · %.0f grants/s", c.Grants))
+	return fmt.Sprintf("%s: %s", cmp.Or(c.Cluster.Cluster, "Lockstep"), s)
+}
+
+// Clip returns text with at most the given numbers of lines and columns.
+func Clip(text string, lines, columns int) string {
+	all := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
+	all = all[:min(len(all), max(lines, 0))]
+	for i, line := range all {
+		if utf8.RuneCountInString(line) > columns {
+			all[i] = string([]rune(line)[:max(columns, 0)])
+		}
+	}
+	return strings.Join(all, "\n")
+}

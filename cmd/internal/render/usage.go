@@ -1,0 +1,92 @@
+package render
+
+import (
+	"cmp"
+	"io"
+	"slices"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/access"
+	"lockstep/internal/prose"
+)
+
+// Usage is the output of `lockstep acl usage`.
+type Usage struct {
+	Principals []PrincipalUsage `json:"principals"`
+	Read       client.ReadInfo  `json:"read"`
+}
+
+// PrincipalUsage is what a principal uses, and its quota.
+type PrincipalUsage struct {
+	admin.Usage
+	Quota admin.Quota `json:"quota,omitzero"`
+	// Cluster is set in a list of several clusters.
+	Cluster string `json:"cluster,omitempty"`
+}
+
+// NewUsage returns what principals use, next to their quotas.
+func NewUsage(a *admin.Access) Usage {
+	u := Usage{Principals: []PrincipalUsage{}, Read: a.Read}
+	quotas := access.List(a.ACL)
+	for _, used := range a.Usage {
+		u.Principals = append(u.Principals, PrincipalUsage{Usage: used, Quota: admin.Quota(quotas.QuotaOf(used.Principal))})
+	}
+	return u
+}
+
+// WriteUsage prints what principals use.
+func WriteUsage(w io.Writer, f Format, u Usage) error {
+	if f != Table {
+		return Document(w, f, u)
+	}
+	if len(u.Principals) == 0 {
+		return emptyRead(u.Read, "No principal has an open session or has left anything behind.\n")
+	}
+	return withAge(w, usageTable(u.Principals), u.Read)
+}
+
+func usageTable(principals []PrincipalUsage) *table {
+	t := newTable("PRINCIPAL", "CLUSTER", "SESSIONS>", "LEASES>", "LOCKS>", "WAITING>", "LEFT BEHIND>", "VALUES>", "RULES>", "MEMORY>",
+		"REQUESTS/S>", "MOSTLY FROM")
+	for _, p := range principals {
+		t.add(p.Principal, p.Cluster, ofQuota(p.Sessions, p.Quota.Sessions), number(p.Leases),
+			ofQuota(p.Locks, p.Quota.Locks), ofQuota(p.Waiters, p.Quota.Waiters),
+			number(p.Leftovers), number(p.Values), number(p.Rules), prose.Size(int64(p.Memory+p.ValueBytes)), perSecond(p.Requests), p.Busiest)
+	}
+	t.column("CLUSTER", len(principals) > 0 && principals[0].Cluster != "")
+	t.column("LEASES>", slices.ContainsFunc(principals, func(p PrincipalUsage) bool { return p.Leases > 0 }))
+	return t
+}
+
+func ofQuota(n, quota uint32) string { return number(n) + onlyIf(quota != 0, " of "+number(quota)) }
+
+// Leftovers is the output of `lockstep acl leftovers`.
+type Leftovers struct {
+	Leftovers []Leftover      `json:"leftovers"`
+	Read      client.ReadInfo `json:"read"`
+}
+
+// Leftover is something that outlives its session.
+type Leftover struct {
+	admin.Leftover
+	// Freed is set if it was removed, and Problem says why it could not be.
+	Freed   bool   `json:"freed,omitempty"`
+	Problem string `json:"problem,omitempty"`
+}
+
+// WriteLeftovers prints what outlives its session.
+func WriteLeftovers(w io.Writer, f Format, l Leftovers) error {
+	if f != Table {
+		l.Leftovers = nonNil(l.Leftovers)
+		return Document(w, f, l)
+	}
+	if len(l.Leftovers) == 0 {
+		return emptyRead(l.Read, "Nothing was left behind.\n")
+	}
+	t := newTable("PATH", "WHAT", "TOKEN>", "PRINCIPAL", "")
+	for _, x := range l.Leftovers {
+		t.add(x.Path, x.Kind.String(), unlessZero(x.Token), x.Principal, cmp.Or(onlyIf(x.Freed, "freed"), x.Problem))
+	}
+	return withAge(w, t, l.Read)
+}

@@ -1,0 +1,66 @@
+package adminserver
+
+import (
+	"errors"
+	"io"
+	"net/http"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes"
+)
+
+// Node is the node to report on. *nodes.Node implements it.
+type Node interface {
+	// Healthy returns nil while the node runs.
+	Healthy() error
+	// Ready returns nil while the node can serve clients.
+	Ready() error
+	// MayStop returns nil if the cluster would keep its quorum without the node.
+	MayStop() error
+	// Status returns what the node knows about itself and the cluster.
+	Status() *lockstepv1.Status
+}
+
+// HealthHandler returns a handler that serves
+//
+//	/healthz   200 while the node runs, else 503: restart it
+//	/readyz    200 while it can serve clients, else 503: send them elsewhere
+//	/may-stop  200 if the cluster would keep its quorum without it, else 503: wait;
+//	           409 if waiting cannot help because the cluster has too few voters
+//	/status    the node's status as JSON; 64-bit numbers are strings
+func HealthHandler(node Node) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("GET /healthz", check(node.Healthy))
+	mux.Handle("GET /readyz", check(node.Ready))
+	mux.Handle("GET /may-stop", check(node.MayStop))
+	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) { status(w, node.Status()) })
+	return mux
+}
+
+func check(ask func() error) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		if err := ask(); err != nil {
+			code := http.StatusServiceUnavailable
+			if errors.Is(err, nodes.ErrFewVoters) {
+				code = http.StatusConflict
+			}
+			w.WriteHeader(code)
+			io.WriteString(w, err.Error()+"\n")
+			return
+		}
+		io.WriteString(w, "ok\n")
+	})
+}
+
+func status(w http.ResponseWriter, s *lockstepv1.Status) {
+	body, err := protojson.MarshalOptions{Multiline: true, UseProtoNames: true, EmitUnpopulated: true}.Marshal(s)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Write(append(body, '\n'))
+}

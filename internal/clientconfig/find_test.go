@@ -1,0 +1,280 @@
+package clientconfig
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// Each source has endpoints and certificates whose names say which source it is.
+const (
+	fromSystem = "default: orders\nclusters:\n" +
+		"  orders: {endpoints: ['orders:1'], ca: /orders/ca, cert: /orders/cert, key: /orders/key}\n" +
+		"  billing: {endpoints: ['billing:1'], ca: /billing/ca, cert: /billing/cert, key: /billing/key}\n"
+	fromUser = "clusters:\n  mine: {endpoints: ['mine:1'], ca: /mine/ca, cert: /mine/cert, key: /mine/key}\n"
+)
+
+// machine prepares an empty current folder, an empty home and no variables, and returns the path of
+// the system's configuration file.
+func machine(t *testing.T) (system string) {
+	t.Helper()
+	for _, name := range []string{EnvEndpoints, EnvCA, EnvCert, EnvKey, EnvData, EnvCluster, EnvConfig, EnvTransport, "XDG_CONFIG_HOME"} {
+		t.Setenv(name, "")
+	}
+	t.Setenv("HOME", t.TempDir())
+	t.Chdir(t.TempDir())
+	return filepath.Join(t.TempDir(), "client.yaml")
+}
+
+func save(t *testing.T, file, content string) {
+	t.Helper()
+	require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o700))
+	require.NoError(t, os.WriteFile(file, []byte(content), 0o600))
+}
+
+// develop creates the data directory of a development cluster.
+func develop(t *testing.T, dir string) {
+	t.Helper()
+	save(t, filepath.Join(dir, "client", "endpoints"), dir+":1\n")
+	save(t, filepath.Join(dir, "client", "ca.pem"), "")
+}
+
+func TestPrecedence(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		// sources are "system" and "user" for the configuration files, or names of data directories.
+		sources   []string
+		variables map[string]string
+		request   Request
+		// endpoints, certificate and cluster are what is found.
+		endpoints, certificate, cluster string
+	}{
+		{
+			name: "data directory in the current folder", sources: []string{"data"},
+			endpoints: "data:1", certificate: "data/client/client.pem",
+		},
+		{
+			name: "file before the data directory in the current folder", sources: []string{"data", "system"},
+			endpoints: "orders:1", certificate: "/orders/cert", cluster: "orders",
+		},
+		{
+			name: "user's file alone", sources: []string{"user"},
+			endpoints: "mine:1", certificate: "/mine/cert", cluster: "mine",
+		},
+		{
+			name: "default of the system's file", sources: []string{"system", "user"},
+			endpoints: "orders:1", certificate: "/orders/cert", cluster: "orders",
+		},
+		{
+			name: "cluster by variable", sources: []string{"system", "user"}, variables: map[string]string{EnvCluster: "mine"},
+			endpoints: "mine:1", certificate: "/mine/cert", cluster: "mine",
+		},
+		{
+			name: "cluster by flag before variable", sources: []string{"system", "user"}, variables: map[string]string{EnvCluster: "mine"},
+			request: Request{Cluster: "billing"}, endpoints: "billing:1", certificate: "/billing/cert", cluster: "billing",
+		},
+		{
+			name: "cluster by flag before all variables", sources: []string{"system", "here"},
+			variables: map[string]string{EnvEndpoints: "variable:1", EnvData: "here"},
+			request:   Request{Cluster: "billing"}, endpoints: "billing:1", certificate: "/billing/cert", cluster: "billing",
+		},
+		{
+			name: "all variables before the file", sources: []string{"system"},
+			variables: map[string]string{EnvEndpoints: "variable:1", EnvCA: "ca", EnvCert: "cert", EnvKey: "key"},
+			endpoints: "variable:1", certificate: "cert",
+		},
+		{
+			name: "endpoints by variable, the rest from the file", sources: []string{"system", "data"},
+			variables: map[string]string{EnvEndpoints: "variable:1"},
+			endpoints: "variable:1", certificate: "/orders/cert", cluster: "orders",
+		},
+		{
+			name: "endpoints by flag, the rest from the file", sources: []string{"system"},
+			request: Request{Endpoints: []string{"flag:1"}}, endpoints: "flag:1", certificate: "/orders/cert", cluster: "orders",
+		},
+		{
+			name: "certificates by flag, the rest from the file", sources: []string{"system"},
+			request: Request{CA: "a", Cert: "b", Key: "c"}, endpoints: "orders:1", certificate: "b", cluster: "orders",
+		},
+		{
+			name: "data directory by variable before the file", sources: []string{"system", "here"}, variables: map[string]string{EnvData: "here"},
+			endpoints: "here:1", certificate: "here/client/client.pem",
+		},
+		{
+			name: "data directory by variable, with the name of a cluster", sources: []string{"system", "here"},
+			variables: map[string]string{EnvData: "here", EnvCluster: "dev"},
+			endpoints: "here:1", certificate: "here/client/client.pem", cluster: "dev",
+		},
+		{
+			name: "data directory by flag before all variables", sources: []string{"system", "here", "there"},
+			variables: map[string]string{
+				EnvEndpoints: "variable:1", EnvCA: "ca", EnvCert: "cert", EnvKey: "key", EnvData: "there", EnvCluster: "billing",
+			},
+			request: Request{DataDir: "here"}, endpoints: "here:1", certificate: "here/client/client.pem",
+		},
+		{
+			name: "cluster by flag that no file has", sources: []string{"system", "here"}, variables: map[string]string{EnvData: "here"},
+			request: Request{Cluster: "dev"}, endpoints: "here:1", certificate: "here/client/client.pem", cluster: "dev",
+		},
+		{
+			name: "file by flag before all variables", sources: []string{"here", "named"},
+			variables: map[string]string{
+				EnvEndpoints: "variable:1", EnvCA: "ca", EnvCert: "cert", EnvKey: "key", EnvData: "here", EnvCluster: "billing",
+			},
+			request: Request{ConfigFile: "named.yaml"}, endpoints: "billing:1", certificate: "/billing/cert", cluster: "billing",
+		},
+		{
+			name: "no files at all", sources: []string{"system", "user", "data"}, variables: map[string]string{EnvConfig: os.DevNull},
+			endpoints: "data:1", certificate: "data/client/client.pem",
+		},
+		{
+			name: "certificates as bytes", sources: []string{"system"}, request: Request{HasCertificates: true},
+			endpoints: "orders:1", cluster: "orders",
+		},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			system := machine(t)
+			for _, source := range c.sources {
+				switch source {
+				case "system":
+					save(t, system, fromSystem)
+				case "named":
+					save(t, "named.yaml", fromSystem)
+				case "user":
+					save(t, filepath.Join(os.Getenv("HOME"), ".config/lockstep/client.yaml"), fromUser)
+				default:
+					develop(t, source)
+				}
+			}
+			for name, value := range c.variables {
+				t.Setenv(name, value)
+			}
+			found, err := find(c.request, system)
+			require.NoError(t, err)
+			assert.Equal(t, []string{c.endpoints}, found.Endpoints)
+			assert.Equal(t, c.certificate, found.Cert.Value)
+			assert.Equal(t, c.cluster, found.Cluster.Value)
+			dir := strings.TrimSuffix(c.endpoints, ":1")
+			if !slices.Contains(c.sources, dir) {
+				dir = ""
+			}
+			assert.Equal(t, dir, found.DataDir)
+		})
+	}
+}
+
+func TestSaysWhatIsMissing(t *testing.T) {
+	for _, c := range []struct {
+		name, file string
+		variables  map[string]string
+		request    Request
+		want       string
+	}{
+		{name: "nothing", want: "no cluster is known: list its nodes in /etc/lockstep/client.yaml or "},
+		{name: "no certificates", request: Request{Endpoints: []string{"a:1"}}, want: "no certificates: specify them"},
+		{name: "only a certificate", variables: map[string]string{EnvCert: "x"}, want: "all three files, or none: LOCKSTEP_CA is not set"},
+		{name: "only a certificate, by flag", request: Request{Cert: "x"}, file: fromSystem, want: "--ca is missing, and LOCKSTEP_CA is not set"},
+		{
+			name: "unknown cluster", file: fromSystem, request: Request{Cluster: "order"},
+			want: `there is no cluster "order"; the clusters are: billing, orders`,
+		},
+		{
+			name: "no data there", file: fromSystem, variables: map[string]string{EnvData: "nowhere"},
+			want: "start one with `lockstepd dev --data nowhere`",
+		},
+		{
+			name: "no such file, by flag", request: Request{ConfigFile: "nowhere"},
+			variables: map[string]string{EnvData: "here"}, want: "cannot read the configuration file: open nowhere",
+		},
+		{
+			name: "no port", request: Request{Endpoints: []string{"a:1", "b"}, HasCertificates: true},
+			want: `"b" is not an address: use host:port, such as 10.0.0.1:7411`,
+		},
+		{
+			name: "port out of range", variables: map[string]string{EnvEndpoints: "a:65536"},
+			request: Request{HasCertificates: true}, want: `LOCKSTEP_ENDPOINTS: "a:65536" is not an address`,
+		},
+		{name: "no such file", variables: map[string]string{EnvConfig: "nowhere"}, want: "cannot read the configuration file: open nowhere"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			system := machine(t)
+			if c.file != "" {
+				save(t, system, c.file)
+			}
+			for name, value := range c.variables {
+				t.Setenv(name, value)
+			}
+			_, err := find(c.request, system)
+			require.ErrorContains(t, err, c.want)
+		})
+	}
+}
+
+func TestOrigins(t *testing.T) {
+	system := machine(t)
+	save(t, system, fromSystem)
+	for _, c := range []struct {
+		name    string
+		request Request
+		want    string
+	}{
+		{"one place", Request{}, "endpoints and certificate of cluster orders from " + system + ":3"},
+		{"endpoints by flag", Request{Endpoints: []string{"a:1"}}, "certificate of cluster orders from " + system + ":3"},
+		{"certificates by flag", Request{CA: "a", Cert: "b", Key: "c"}, "endpoints of cluster orders from " + system + ":3"},
+		{"all by flags", Request{Endpoints: []string{"a:1"}, CA: "a", Cert: "b", Key: "c"}, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			found, err := find(c.request, system)
+			require.NoError(t, err)
+			assert.Equal(t, c.want, found.Origins())
+		})
+	}
+}
+
+func TestTransport(t *testing.T) {
+	system := machine(t)
+	const file = "clusters:\n  a:\n    endpoints: [a:1]\n    ca: x\n    cert: x\n    key: x\n    transport: "
+	chosen := func(r Request) string {
+		found, err := find(r, system)
+		if err != nil {
+			return err.Error()
+		}
+		return found.Transport.Value
+	}
+	save(t, system, file+"udp")
+	require.Contains(t, chosen(Request{}), `clusters.a.transport: unknown transport "udp"`)
+	save(t, system, file+"quic")
+	require.Equal(t, "quic", chosen(Request{}))
+	t.Setenv(EnvTransport, "tcp")
+	require.Equal(t, "tcp", chosen(Request{}))
+	t.Setenv(EnvTransport, "udp")
+	require.Contains(t, chosen(Request{}), `LOCKSTEP_TRANSPORT: unknown transport "udp"`)
+	require.Equal(t, "auto", chosen(Request{Transport: "auto"}))
+}
+
+func TestNoMessageContainsASecret(t *testing.T) {
+	secret := strings.Repeat("s3cr3t/+", 8)
+	text := "-----BEGIN PRIVATE KEY-----\n" + secret + "\n-----END PRIVATE KEY-----\n"
+	system := machine(t)
+	for _, r := range []Request{
+		{Key: text},
+		{CA: "ca", Cert: "cert", Key: secret},
+		{CA: "ca", Cert: "cert", Key: "key", Endpoints: []string{"https://a:" + secret + "@b"}},
+	} {
+		r.Endpoints = append(r.Endpoints, "a:1")
+		_, err := find(r, system)
+		require.Error(t, err)
+		require.NotContains(t, err.Error(), secret)
+	}
+	found, err := find(Request{Endpoints: []string{"a:1"}, CA: text, Cert: text, Key: strings.ReplaceAll(text, "\n", `\n`)}, system)
+	require.NoError(t, err)
+	require.Equal(t, AsText, found.Key.Value)
+	pem, err := found.Read()
+	require.NoError(t, err)
+	require.Equal(t, text, string(pem.Key))
+}

@@ -1,0 +1,209 @@
+package clientconfig
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+
+	"lockstep/internal/configfile"
+	"lockstep/transport"
+)
+
+// Names of the options.
+const (
+	keyDefault       = "default"
+	keyClusters      = "clusters"
+	keyEndpoints     = "endpoints"
+	keyCA            = "ca"
+	keyCert          = "cert"
+	keyKey           = "key"
+	keyTransport     = "transport"
+	keyServerName    = "server-name"
+	keyOnlyEndpoints = "only-endpoints"
+)
+
+// Cluster says how to reach one cluster.
+type Cluster struct {
+	// Name is the cluster's own name. Its nodes confirm it.
+	Name string
+	// Endpoints has at least one address, as host:port.
+	Endpoints []string
+	// CA, Cert and Key are paths of PEM files. Parse joins relative ones to the folder of the file.
+	CA, Cert, Key string
+	// Transport is auto, quic or tcp, or empty.
+	Transport string
+	// ServerName is the name that the client asks for in TLS, or empty. OnlyEndpoints is true, false or empty.
+	ServerName, OnlyEndpoints string
+	// At is where the cluster is defined, and Lines has the line of each of its options.
+	At    Origin
+	Lines map[string]int
+}
+
+// Origin returns where an option of the cluster was set, such as "ca".
+func (c *Cluster) Origin(option string) Origin { return Origin{c.At.File, c.Lines[option]} }
+
+// Parse reads the content of the named file. The clusters are in the order of the file. There may be none if there is a
+// default, which is then a cluster of another file. The error lists every problem, each as an *Error.
+func Parse(name string, data []byte) (*Clusters, error) {
+	root, err := configfile.Document(name, data)
+	if err != nil {
+		return nil, err
+	}
+	if root == nil || root.Tag == "!!null" {
+		return nil, &Error{File: name, Detail: "the file defines no clusters: add one with `lockstep config add`, or remove the file"}
+	}
+	if node := value(root, "node"); node != nil && node.Value != "" && root.Kind == yaml.MappingNode { // copied from a node's machine
+		return nil, &Error{File: name, Detail: "this is the configuration of node " + node.Value + ", not of a client: write one with " +
+			"`lockstep config add`, or copy the folder that `lockstepd certs client --endpoints` writes"}
+	}
+	r := reader{name: name, file: &Clusters{}}
+	r.options("", root, []string{keyDefault, keyClusters}, r.option)
+	if len(r.problems) == 0 && len(r.file.All) == 0 && r.file.Default == "" {
+		r.addError(root, keyClusters, "is missing: add a cluster with `lockstep config add`")
+	}
+	return r.file, errors.Join(r.problems...)
+}
+
+// reader continues after a problem, so that the user sees all problems at once.
+type reader struct {
+	name     string
+	file     *Clusters
+	problems []error
+}
+
+// addError adds a problem, and returns it.
+func (r *reader) addError(at *yaml.Node, key, format string, args ...any) *Error {
+	problem := &Error{File: r.name, Line: at.Line, Key: key, Detail: fmt.Sprintf(format, args...)}
+	r.problems = append(r.problems, problem)
+	return problem
+}
+
+// options calls read for each option of a mapping. It accepts only the known names, or any name if
+// known is nil.
+func (r *reader) options(prefix string, node *yaml.Node, known []string, read func(key string, name, value *yaml.Node)) {
+	if node.Kind != yaml.MappingNode {
+		r.addError(node, strings.TrimSuffix(prefix, "."), "write `name: value` on a line for each of its options")
+		return
+	}
+	seen := map[string]int{}
+	for i := 0; i+1 < len(node.Content); i += 2 {
+		name, value := node.Content[i], node.Content[i+1]
+		key := prefix + name.Value
+		first, twice := seen[name.Value]
+		seen[name.Value] = name.Line
+		switch {
+		case name.Kind != yaml.ScalarNode || name.Value == "":
+			r.addError(name, strings.TrimSuffix(prefix, "."), "has an option without a name")
+		case twice:
+			r.addError(name, key, "is set twice, first on line %d", first)
+		case known != nil && !slices.Contains(known, name.Value):
+			unknown := r.addError(name, key, "no such option; the options are: %s", strings.Join(known, ", "))
+			unknown.Word, unknown.Choices = name.Value, known
+		case value.Tag == "!!null":
+			r.addError(name, key, "has no value: set one, or remove the line")
+		default:
+			read(key, name, value)
+		}
+	}
+}
+
+// option reads an option of the file.
+func (r *reader) option(key string, name, value *yaml.Node) {
+	if name.Value == keyClusters {
+		r.options(keyClusters+".", value, nil, r.cluster)
+		return
+	}
+	r.file.Default, r.file.DefaultAt = r.text(key, value), Origin{r.name, name.Line}
+}
+
+func (r *reader) cluster(key string, name, value *yaml.Node) {
+	c := &Cluster{Name: name.Value, At: Origin{r.name, name.Line}, Lines: map[string]int{}}
+	required := []string{keyEndpoints, keyCA, keyCert, keyKey}
+	before := len(r.problems)
+	r.options(key+".", value, append(required, keyTransport, keyServerName, keyOnlyEndpoints), func(key string, name, value *yaml.Node) {
+		c.Lines[name.Value] = name.Line
+		switch name.Value {
+		case keyEndpoints:
+			c.Endpoints = r.endpoints(key, value)
+		case keyCA:
+			c.CA = r.path(key, value)
+		case keyCert:
+			c.Cert = r.path(key, value)
+		case keyKey:
+			c.Key = r.path(key, value)
+		case keyServerName:
+			c.ServerName = r.text(key, value)
+		case keyOnlyEndpoints:
+			c.OnlyEndpoints = r.text(key, value)
+		case keyTransport:
+			c.Transport = r.text(key, value)
+			if err := transport.Name(c.Transport).Validate(); err != nil {
+				r.addError(value, key, "%v", err)
+			}
+		}
+	})
+	r.file.All = append(r.file.All, c)
+	if len(r.problems) > before {
+		return // a misspelled option is not missing as well
+	}
+	for _, option := range required {
+		if c.Lines[option] == 0 {
+			r.addError(name, key, "%s is missing", option)
+		}
+	}
+}
+
+func (r *reader) endpoints(key string, value *yaml.Node) []string {
+	if value.Kind != yaml.SequenceNode || len(value.Content) == 0 {
+		r.addError(value, key, "write a list of addresses, such as [10.0.0.1:7411, 10.0.0.2:7411]")
+		return nil
+	}
+	var endpoints []string
+	for _, item := range value.Content {
+		address := r.text(key, item)
+		if err := CheckAddress(address); address != "" && err != nil {
+			r.addError(item, key, "%v", err)
+		}
+		endpoints = append(endpoints, address)
+	}
+	return endpoints
+}
+
+// CheckAddress refuses the address of a node if it is not host:port.
+func CheckAddress(address string) error {
+	if strings.Contains(address, "@") { // it may have a password
+		return errors.New("an address has credentials: use host:port, such as 10.0.0.1:7411")
+	}
+	_, port, err := net.SplitHostPort(address)
+	if number, addError := strconv.ParseUint(port, 10, 16); err != nil || addError != nil || number == 0 {
+		return fmt.Errorf("%q is not an address: use host:port, such as 10.0.0.1:7411", address)
+	}
+	return nil
+}
+
+// path returns a path relative to the folder of the file.
+func (r *reader) path(key string, value *yaml.Node) string {
+	path := r.text(key, value)
+	if strings.Contains(path, "-----BEGIN") {
+		r.addError(value, key, "write the name of a file, not its content")
+		return ""
+	}
+	if path == "" || filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(filepath.Dir(r.name), path)
+}
+
+func (r *reader) text(key string, value *yaml.Node) string {
+	if value.Kind != yaml.ScalarNode || value.Value == "" {
+		r.addError(value, key, "needs a single value")
+		return ""
+	}
+	return value.Value
+}

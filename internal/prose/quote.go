@@ -1,0 +1,87 @@
+package prose
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// Escape escapes s for one line of a terminal. Characters that could control the terminal, begin a line, or show
+// other characters in a wrong order are replaced by escape sequences, such as \x1b or \u202e.
+func Escape(s string) string { return escape(s, dangerous) }
+
+// EscapeLines is like Text, but keeps newlines and tabs.
+func EscapeLines(s string) string {
+	return escape(s, func(r rune) bool { return r != '\n' && r != '\t' && dangerous(r) })
+}
+
+// EscapeJSON replaces dangerous characters in a JSON document by escape sequences. They can only be in its strings.
+func EscapeJSON(document []byte) []byte {
+	if !slices.ContainsFunc(document, func(b byte) bool { return b >= 0x7f }) {
+		return document
+	}
+	out := make([]byte, 0, len(document))
+	for _, r := range string(document) {
+		if r == '\n' || r == '\t' || !dangerous(r) {
+			out = utf8.AppendRune(out, r)
+			continue
+		}
+		for _, unit := range utf16.Encode([]rune{r}) {
+			out = fmt.Appendf(out, `\u%04x`, unit)
+		}
+	}
+	return out
+}
+
+// dangerous reports whether r is a control or formatting character.
+func dangerous(r rune) bool {
+	switch r {
+	case '\u200c', '\u200d': // joiners belong to the spelling of some languages, and to emoji
+		return false
+	}
+	return r != ' ' && !unicode.IsGraphic(r) || unicode.In(r, unicode.Zl, unicode.Zp)
+}
+
+func escape(s string, bad func(rune) bool) string {
+	if utf8.ValidString(s) && strings.IndexFunc(s, bad) < 0 {
+		return s
+	}
+	var b strings.Builder
+	for len(s) > 0 {
+		r, size := utf8.DecodeRuneInString(s)
+		switch {
+		case r == utf8.RuneError && size == 1:
+			fmt.Fprintf(&b, `\x%02x`, s[0])
+		case !bad(r):
+			b.WriteString(s[:size])
+		case r == '\n':
+			b.WriteString(`\n`)
+		case r < utf8.RuneSelf:
+			fmt.Fprintf(&b, `\x%02x`, r)
+		case r <= 0xffff:
+			fmt.Fprintf(&b, `\u%04x`, r)
+		default:
+			fmt.Fprintf(&b, `\U%08x`, r)
+		}
+		s = s[size:]
+	}
+	return b.String()
+}
+
+// plain has the characters that never need quoting in a shell.
+const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/_.,:@%+-"
+
+// ShellQuote quotes s as one literal argument for a POSIX shell.
+// Dangerous characters are written as escape sequences, which bash, ksh and zsh understand.
+func ShellQuote(s string) string {
+	switch {
+	case s != "" && strings.Trim(s, plain) == "":
+		return s
+	case utf8.ValidString(s) && strings.IndexFunc(s, dangerous) < 0:
+		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	}
+	return "$'" + escape(strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(s), dangerous) + "'"
+}

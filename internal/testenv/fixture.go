@@ -1,0 +1,55 @@
+package testenv
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// envRecord names the version whose fixtures a test run records. `make fixtures` sets it.
+const envRecord = "LOCKSTEP_RECORD"
+
+// EachFixture runs check as a subtest for each file testdata/releases/VERSION/NAME.json.gz, and fails if there is none.
+// Under `make fixtures`, it first stores the result of record as the file of this version.
+func EachFixture[T any](t *testing.T, name string, record func(*testing.T) T, check func(*testing.T, T)) {
+	t.Helper()
+	path := func(version string) string { return filepath.Join("testdata", "releases", version, name+".json.gz") }
+	if version := os.Getenv(envRecord); version != "" {
+		t.Run("record", func(t *testing.T) { write(t, path(version), record(t)) })
+	}
+	files, err := filepath.Glob(path("*"))
+	require.NoError(t, err)
+	require.NotEmpty(t, files, "run make fixtures")
+	for _, file := range files {
+		t.Run(filepath.Base(filepath.Dir(file)), func(t *testing.T) { check(t, read[T](t, file)) })
+	}
+}
+
+func write(t *testing.T, file string, value any) {
+	t.Helper()
+	require.False(t, t.Failed(), "a failed recording is not kept")
+	var data bytes.Buffer
+	zipped := gzip.NewWriter(&data)
+	require.NoError(t, json.NewEncoder(zipped).Encode(value))
+	require.NoError(t, zipped.Close())
+	require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o755))
+	require.NoError(t, os.WriteFile(file, data.Bytes(), 0o644))
+}
+
+func read[T any](t *testing.T, file string) (value T) {
+	t.Helper()
+	data, err := os.ReadFile(file)
+	require.NoError(t, err)
+	zipped, err := gzip.NewReader(bytes.NewReader(data))
+	require.NoError(t, err)
+	decoder := json.NewDecoder(zipped)
+	decoder.DisallowUnknownFields() // a renamed field must not leave the test with nothing to check
+	require.NoError(t, decoder.Decode(&value))
+	require.NotEmpty(t, value)
+	return value
+}

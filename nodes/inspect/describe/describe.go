@@ -1,0 +1,138 @@
+package describe
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/internal/prose"
+)
+
+// MaxHolders is how many holders a description has.
+const MaxHolders = 10
+
+// Facts is what a reader may know about a lock.
+type Facts struct {
+	// Explanation includes the sessions of Holders.
+	Explanation *lockstepv1.Explanation
+	Neighbors   engine.Neighbors
+	// Holders has at most MaxHolders grants with their paths: first those of the lock, then those of its neighbors.
+	Holders []*lockstepv1.Grant
+	// Details returns the details of any grant in these facts.
+	Details func(path string, token engine.Token) engine.GrantDetails
+	// Principal is the reader. Unless it is an Operator, it sees only the addresses of its own sessions.
+	Principal string
+	Operator  bool
+}
+
+// Lock describes a lock. It quotes the arguments of commands, and escapes nothing else.
+func Lock(facts Facts) *lockstepv1.Description {
+	x := facts.Explanation
+	d := &describer{Facts: facts, lock: x.GetLock(), sessions: map[uint64]*lockstepv1.SessionInfo{}, labels: map[string]int{}}
+	for _, s := range x.GetSessions() {
+		d.sessions[s.GetSession()] = s
+		d.labels[s.GetLabel()]++
+	}
+	out := &lockstepv1.Description{Summary: d.summary(), Order: order(x.GetRules()), Advice: d.advice()}
+	for _, g := range facts.Holders {
+		h := d.holder(g)
+		out.Holders = append(out.Holders, &lockstepv1.Description_Holder{
+			Grant: g, Says: h.says(), Outlook: h.outlook(), IfAsked: h.ifAsked(), IfTaken: h.ifTaken(),
+			MayRevoke: h.MayRevoke, WaitsFor: h.WaitsFor,
+		})
+	}
+	for i, w := range x.GetWaiters() {
+		out.Requests = append(out.Requests, d.request(i, w))
+	}
+	return out
+}
+
+type describer struct {
+	Facts
+	lock     *lockstepv1.Lock
+	sessions map[uint64]*lockstepv1.SessionInfo
+	// labels counts the sessions with each label.
+	labels map[string]int
+}
+
+// who names a session by its label. It adds the number only if the label does not identify the session.
+func (d *describer) who(id uint64) string {
+	label := d.sessions[id].GetLabel()
+	switch {
+	case label == "":
+		return d.numbered(id)
+	case d.labels[label] > 1:
+		return label + " (" + d.numbered(id) + ")"
+	default:
+		return label
+	}
+}
+
+// subject is like who, for the beginning of a sentence. A label keeps its case.
+func (d *describer) subject(id uint64) string {
+	if d.sessions[id].GetLabel() == "" {
+		return prose.Capitalize(d.numbered(id))
+	}
+	return d.who(id)
+}
+
+func (d *describer) numbered(id uint64) string {
+	if d.sessions[id].GetLease() {
+		return fmt.Sprintf("lease %d", id)
+	}
+	return fmt.Sprintf("session %d", id)
+}
+
+// ago says how much time has passed since a log time. It includes outages, during which log time stands still.
+func (d *describer) ago(since uint64) string {
+	now := d.lock.GetNowNs()
+	return prose.Duration(time.Duration(now-since) + max(0, d.clockOffset(now)-d.clockOffset(since)))
+}
+
+// clockOffset returns how far the time of day was ahead of a log time.
+func (d *describer) clockOffset(t uint64) (offset time.Duration) {
+	for i, m := range d.Explanation.GetInfo().GetClocks() {
+		if i == 0 || m.GetLogTimeNs() < t {
+			offset = time.Duration(m.GetClockNs() - int64(m.GetLogTimeNs()))
+		}
+	}
+	return offset
+}
+
+// until says when a log time comes.
+func (d *describer) until(t uint64) string { return in(time.Duration(t - d.lock.GetNowNs())) }
+
+func in(remaining time.Duration) string {
+	if remaining <= 0 {
+		return "now"
+	}
+	return "in " + prose.Duration(remaining)
+}
+
+// word returns the name of an enumeration's value as the command line spells it.
+func word(value fmt.Stringer, prefix string) string {
+	return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(value.String(), prefix)), "_", "-")
+}
+
+// moded is a grant, a request or a lock delay.
+type moded interface {
+	GetMode() lockstepv1.Mode
+	GetPermits() uint32
+}
+
+func modeOf(m moded) string {
+	if m.GetMode() != lockstepv1.Mode_MODE_PERMIT {
+		return word(m.GetMode(), "MODE_")
+	}
+	if w, waits := m.(*lockstepv1.Waiter); waits {
+		return fmt.Sprintf("%d of %d permits", w.GetPermits(), w.GetOf())
+	}
+	return prose.Count(m.GetPermits(), "permit")
+}
+
+// unusualMode returns the mode in parentheses, unless it is exclusive.
+func unusualMode(m moded) string {
+	return prose.If(m.GetMode() != lockstepv1.Mode_MODE_EXCLUSIVE, " ("+modeOf(m)+")")
+}

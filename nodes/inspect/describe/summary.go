@@ -1,0 +1,120 @@
+package describe
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/internal/prose"
+)
+
+func (d *describer) summary() string {
+	s := d.lock.GetPath() + " " + d.state() + "; " + d.queue() + "."
+	for _, g := range d.Holders {
+		if h := d.holder(g); h.WaitsFor != "" {
+			s += " " + d.subject(g.GetSession()) + " " + h.waits() + "."
+			break
+		}
+	}
+	return s + d.pollers() + prose.If(d.Neighbors.More, fmt.Sprintf(" Only the first %d locks below it were checked.", engine.MaxNeighbors))
+}
+
+func (d *describer) state() string {
+	var parts []string
+	if n := len(d.lock.GetHolders()); n == 1 {
+		parts = append(parts, "is "+d.holder(d.Holders[0]).held())
+	} else if n > 1 {
+		parts = append(parts, fmt.Sprintf("is %s, and by %s", d.holder(d.Holders[0]).held(), prose.Count(n-1, "other")))
+	}
+	var last *lockstepv1.LockDelay
+	for _, delay := range d.lock.GetLockDelays() {
+		if delay.GetUntilNs() >= last.GetUntilNs() {
+			last = delay
+		}
+	}
+	if last != nil {
+		parts = append(parts, "is "+d.closed(last))
+	}
+	if len(parts) == 0 {
+		return "has no holder" + d.notFree()
+	}
+	return strings.Join(parts, ", and ")
+}
+
+func (d *describer) closed(delay *lockstepv1.LockDelay) string {
+	return fmt.Sprintf("closed%s by a lock delay that ends %s: the holder of token %d was lost before it released the lock",
+		unusualMode(delay), d.until(delay.GetUntilNs()), delay.GetToken())
+}
+
+// notFree names the neighbors that keep others from taking a lock without a holder.
+func (d *describer) notFree() string {
+	var why []string
+	add := func(paths []string, state string) {
+		if len(paths) == 1 {
+			why = append(why, paths[0]+" is "+state)
+		} else if len(paths) > 1 {
+			why = append(why, several(paths)+" are "+state)
+		}
+	}
+	add(d.Neighbors.Held, "held")
+	add(d.Neighbors.Closed, "closed by a lock delay that ends "+d.until(uint64(d.Neighbors.ClosedUntil)))
+	return prose.If(len(why) > 0, ", but nobody can take it exclusively, because "+strings.Join(why, ", and "))
+}
+
+// several names the first of some neighbors, and counts the others.
+func several(paths []string) string {
+	return paths[0] + prose.If(len(paths) > 1, fmt.Sprintf(" and %d more above or below it", len(paths)-1))
+}
+
+func (d *describer) queue() string {
+	waiters, awaited := d.Explanation.GetWaiters(), d.Neighbors.Awaited
+	if len(waiters) == 0 && d.lock.GetWaiters() > 0 { // requests for the locks below have used up the search
+		return prose.Count(d.lock.GetWaiters(), "request") + " in the queue"
+	}
+	if len(waiters) == 0 {
+		if len(awaited) > 0 {
+			return "nobody waits for it, but requests wait for " + several(awaited)
+		}
+		return "nobody waits"
+	}
+	s := "1 has waited for "
+	if n := d.lock.GetWaiters(); n > 1 {
+		s = fmt.Sprintf("%d wait, the first for ", n)
+	}
+	s += d.ago(waiters[0].GetWaiter().GetSinceNs())
+	if len(awaited) > 0 {
+		s += "; requests also wait for " + several(awaited)
+	}
+	return s
+}
+
+// pollers mentions the callers that try instead of waiting.
+func (d *describer) pollers() string {
+	a := d.lock.GetAttempts()
+	if a.GetRefused() == 0 {
+		return ""
+	}
+	s := fmt.Sprintf(" Callers try without waiting: %d of %s failed",
+		a.GetRefused(), prose.Count(a.GetRefused()+a.GetGranted(), "recent attempt"))
+	return s + prose.If(a.GetRefusedSinceNs() != 0, ", and none has succeeded for "+d.ago(a.GetRefusedSinceNs())) + "."
+}
+
+// order describes the order in which requests are served.
+func order(r *lockstepv1.Rules) string {
+	var first string
+	switch r.GetPolicy() {
+	case lockstepv1.Policy_POLICY_FIFO, lockstepv1.Policy_POLICY_UNSPECIFIED:
+		first = "Requests are served in order of arrival"
+	case lockstepv1.Policy_POLICY_PRIORITY:
+		first = "Requests are served by priority, then in order of arrival"
+	case lockstepv1.Policy_POLICY_HYBRID:
+		first = "Requests are served by priority, and each " + prose.Duration(time.Duration(r.GetStepNs())) + " of waiting adds one to it"
+	case lockstepv1.Policy_POLICY_DEADLINE:
+		first = "The request that would give up first is served first"
+	case lockstepv1.Policy_POLICY_RANDOM:
+		first = "Requests are served in random order"
+	}
+	return fmt.Sprintf("%s (queue %s, deadlocks %s).", first, word(r.GetPolicy(), "POLICY_"), word(r.GetDeadlocks(), "DEADLOCK_SCHEME_"))
+}

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"lockstep/internal/testenv"
+)
+
+const root = "../.."
+
+func TestGeneratedFilesAreFresh(t *testing.T) {
+	files, err := generate(root)
+	require.NoError(t, err)
+	require.Len(t, files, 8)
+	for path, want := range files {
+		got, err := os.ReadFile(filepath.Join(root, path))
+		require.NoError(t, err)
+		require.Equal(t, string(want), string(got), "%s is stale: run make generate", path)
+	}
+}
+
+func TestOmittedFieldsExist(t *testing.T) {
+	for _, name := range omitted {
+		require.NotPanics(t, func() { find[protoreflect.FieldDescriptor](name) }, name)
+	}
+}
+
+func TestFieldWithTwoTypesIsRefused(t *testing.T) {
+	u := commands
+	u.own = []field{{key: "path", typ: "bool"}}
+	g := newGenerator(root)
+	g.union(u)
+	require.ErrorContains(t, g.err, "Command.path would be both string and bool")
+}
+
+func TestMistakesAreRefused(t *testing.T) {
+	testenv.Slow(t, "compiles programs")
+	dirs := []string{
+		"api/lockstep/v1", "client", "client/admin", "client/inspect", "engine", "engine/mode", "engine/logtime", "engine/queue", "engine/rights",
+		"api/routes", "nodes/wire",
+	}
+	for name, c := range map[string]struct{ file, old, new, want string }{
+		"field without a source":    {"client/info.go", "Member struct {", "Member struct {\nZone string", "no source for the field Zone"},
+		"exception without a field": {"client/admin/convert.go", "Leader=Leading", "Chief=Leading", "has no field Chief"},
+		"malformed copy":            {"client/admin/convert.go", "Leader=Leading", "Leader", "is not name(From) To"},
+		"two copiers":               {"client/proto.go", "func later(", "func other(*lockstepv1.Position) Position\nfunc later(", "name one"},
+		"command without a method":  {"engine/release.go", "c *Release", "c Release", "signature *session *Release Result"},
+		"field without an encoding": {"engine/command.go", "Target uint64", "Target float64", "no method for Cancel.Target"},
+		"command without a number":  {"engine/command.go", "command 12", "command twelve", "want a number"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			changed := t.TempDir()
+			for _, dir := range dirs {
+				require.NoError(t, os.MkdirAll(filepath.Join(changed, dir), 0o755))
+				files, err := fs.Glob(os.DirFS(root), dir+"/*.*o") // Go and proto
+				require.NoError(t, err)
+				for _, file := range files {
+					text, err := os.ReadFile(filepath.Join(root, file))
+					require.NoError(t, err)
+					if file == c.file {
+						text = []byte(strings.Replace(string(text), c.old, c.new, 1))
+					}
+					require.NoError(t, os.WriteFile(filepath.Join(changed, file), text, 0o644))
+				}
+			}
+			_, err := generate(changed)
+			require.ErrorContains(t, err, c.want)
+		})
+	}
+}

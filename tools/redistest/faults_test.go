@@ -1,0 +1,59 @@
+package redistest
+
+import (
+	"syscall"
+	"testing"
+	"time"
+)
+
+// lag is how long replication stands still before one of the faults.
+const lag = 500 * time.Millisecond
+
+// fault hits the leader, which Redis calls master, or else a follower.
+type fault struct {
+	name     string
+	follower bool
+	begin    func(t *testing.T, c *cluster, victim *server) (heal func())
+}
+
+var faults = []fault{
+	{name: "leader killed", begin: kill},
+	{name: "leader frozen", begin: freeze},
+	{name: "leader cut off", begin: cutOff},
+	{name: "leader killed after " + lag.String() + " without replication", begin: killWithLag},
+	{name: "follower killed", follower: true, begin: kill},
+}
+
+func kill(t *testing.T, _ *cluster, victim *server) func() {
+	victim.process.Kill(t)
+	return victim.restart
+}
+
+func freeze(t *testing.T, _ *cluster, victim *server) func() {
+	victim.process.Signal(t, syscall.SIGSTOP)
+	return func() { victim.process.Signal(t, syscall.SIGCONT) }
+}
+
+// cutOff parts a server from all other servers and Sentinels. The balancer still reaches it.
+func cutOff(_ *testing.T, c *cluster, victim *server) func() {
+	between(victim, append(c.names(), sentinels), c.relay.Cut)
+	return func() { between(victim, append(c.names(), sentinels), c.relay.Join) }
+}
+
+func killWithLag(t *testing.T, c *cluster, victim *server) func() {
+	between(victim, c.names(), c.relay.Cut)
+	time.Sleep(lag)
+	restart := kill(t, c, victim)
+	return func() {
+		between(victim, c.names(), c.relay.Join)
+		restart()
+	}
+}
+
+// between changes both directions between a server and others.
+func between(s *server, others []string, change func(from, to string)) {
+	for _, other := range others {
+		change(s.name, other)
+		change(other, s.name)
+	}
+}

@@ -1,0 +1,116 @@
+package repotest
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// The checks that the Makefile makes itself can fail.
+func TestChecksOfTheMakefileFail(t *testing.T) {
+	chdirToRoot(t)
+	if testing.Short() {
+		t.Skip("not with -short: runs other tests")
+	}
+	tidy, untidy := module(t, ""), module(t, "require github.com/stretchr/testify v1.12.1\n")
+	for name, c := range map[string]struct {
+		args []string
+		says string
+	}{
+		"nothing is wrong":                  {[]string{"tidy-check", "MODULES=" + tidy}, ""},
+		"a module is required and not used": {[]string{"tidy-check", "MODULES=" + untidy}, "is not tidy: run make tidy"},
+		"no fuzzer matches":                 {[]string{"fuzz", "RUN=Missing"}, "no fuzzer matches"},
+		"a build fails":                     {[]string{"service", "GO_BUILD=go build -bad"}, "flag provided but not defined"},
+		"the engine's tests are gone": {
+			[]string{"cover", "COVERED=./engine/logtime", "RUN=^$", "BIN=" + t.TempDir()}, "engine coverage: 0.0 %",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			out, err := exec.CommandContext(t.Context(), "make", c.args...).CombinedOutput()
+			assert.Equal(t, c.says == "", err == nil, "%s", out)
+			assert.Contains(t, string(out), c.says)
+		})
+	}
+}
+
+// The gate fails for each way in which tests can end badly, and says why.
+func TestReportsOfTests(t *testing.T) {
+	chdirToRoot(t)
+	if testing.Short() {
+		t.Skip("not with -short: runs other tests")
+	}
+	for name, c := range map[string]struct {
+		folder, setting string
+		says            []string
+	}{
+		"a skip without a reason": {
+			"tiny", "TINY=", []string{"TestHasParts/one: tiny_test.go:21: not here", "unexpected skips"},
+		},
+		"a failure and its order":   {"tiny", "TINY=fail", []string{"it was asked to fail", "-test.shuffle 1", "1 failure"}},
+		"a panic":                   {"tiny", "TINY=panic", []string{"it was asked to panic"}},
+		"an exit":                   {"tiny", "TINY=exit", []string{"about to exit"}},
+		"a choice that fits nobody": {"tiny", "RUN=Nobody", []string{"no test ran"}},
+		"what cannot be compiled":   {"broken", "TINY=", []string{"undefined: missing"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cmd := exec.CommandContext(t.Context(), "make", "unit-short", "CI=true", "RUN=", "BIN="+t.TempDir(), c.setting,
+				"UNIT_PACKAGES=./tools/skips/testdata/"+c.folder)
+			out, err := cmd.CombinedOutput()
+			require.Error(t, err, "%s", out)
+			for _, text := range c.says {
+				assert.Contains(t, string(out), text)
+			}
+		})
+	}
+}
+
+// The table in docs/testing.md names each part of each tier.
+func TestTiersAreDocumented(t *testing.T) {
+	chdirToRoot(t)
+	makefile, err := os.ReadFile("Makefile")
+	require.NoError(t, err)
+	page, err := os.ReadFile("docs/testing.md")
+	require.NoError(t, err)
+	_, table, _ := strings.Cut(string(page), "\n## Test tiers\n")
+	table, _, _ = strings.Cut(table, "\n## ")
+	parts := regexp.MustCompile(` ([a-z0-9-]+):\d+[mh]\b`).FindAllStringSubmatch(string(makefile), -1)
+	require.NotEmpty(t, parts)
+	for _, part := range parts {
+		assert.Contains(t, table, "`"+part[1]+"`")
+	}
+}
+
+// A stale mutant patch must not break the everyday targets.
+func TestOnlyMutantTargetsApplyPatches(t *testing.T) {
+	chdirToRoot(t)
+	for targets, want := range map[string]bool{"sim sim-ci wasip1 plans hunt chaos tla-trace": false, "mutant-guest": true} {
+		out, err := exec.CommandContext(t.Context(), "make", strings.Fields("--dry-run "+targets)...).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		assert.Equal(t, want, strings.Contains(string(out), "--mutants"), targets)
+	}
+}
+
+// A hunt goes on in the guest if the native program does not build. Here nothing builds, and echo
+// takes the simulator's place.
+func TestHuntGoesOnWithoutTheNativeProgram(t *testing.T) {
+	chdirToRoot(t)
+	out, err := exec.CommandContext(t.Context(), "make", "hunt", "-o", "simulator", "-o", "guest",
+		"TIME=3m", "GO=false", "SIM=echo", "BIN="+t.TempDir()).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	assert.Contains(t, string(out), "the native build failed; searching in WebAssembly, which is slower\nhunt --time 3m\n")
+}
+
+// module makes a module without any import.
+func module(t *testing.T, requires string) string {
+	t.Helper()
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module m\n\ngo 1.26.0\n\n"+requires), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "m.go"), []byte("package m\n"), 0o600))
+	return dir
+}

@@ -1,0 +1,142 @@
+package repotest
+
+import (
+	"bytes"
+	"go/ast"
+	"go/token"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// replaced lists words that this project once invented, with the field's own words. Names
+// in camel case count, too.
+var replaced = []struct{ word, use string }{
+	{"belief", "validity"},
+	{"believes", "considers valid"},
+	{"closure", "lock delay"},
+	{"confirmation ?round", "quorum check"},
+	{"dice", "RNG"},
+	{"doomed", "expiring"},
+	{"electorate", "voters"},
+	{"errand", "background request"},
+	{"imprint", "fingerprint"},
+	{"ledger", "active faults"},
+	{"lineage", "epoch"},
+	{"planted", "mutant"},
+	{"possession", "grant"},
+	{"stalemate", "deadlock"},
+	{"take ?office", "become leader"},
+	{"tenure", "leadership"},
+	{"vain", "rejected"},
+}
+
+// notNames lists words that are plain English in a sentence, but that this project once gave
+// a meaning of its own. No type, function, constant, variable or field has one in its name.
+var notNames = map[string]string{
+	"company": "linger", "corner": "directed plan", "crowd": "burst", "office": "leadership",
+	"question": "call", "questions": "calls", "seat": "slot", "standing": "state", "story": "scenario",
+	"strike": "fault", "wants": "requested", "wish": "request",
+}
+
+// keeps lists the files that may use such a word, and why.
+var keeps = map[string]string{
+	"tools/repotest/vocabulary_test.go": "it lists the words",
+}
+
+func TestWordsAreTheFieldsOwn(t *testing.T) {
+	chdirToRoot(t)
+	var patterns []*regexp.Regexp
+	var beginnings [][]byte // what a file must contain, in lower case, to be worth a search
+	for _, r := range replaced {
+		patterns = append(patterns,
+			regexp.MustCompile(`(?i:(\b|_)`+r.word+`s?(\b|_))|[a-z]`+strings.ToUpper(r.word[:1])+r.word[1:]+`|\b`+r.word+`s?[A-Z]`))
+		beginning, _, _ := strings.Cut(r.word, " ")
+		beginnings = append(beginnings, []byte(beginning))
+	}
+	used, files := map[string]bool{}, 0
+	require.NoError(t, filepath.WalkDir(".", func(file string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() {
+			if name := entry.Name(); name != "." && strings.HasPrefix(name, ".") ||
+				strings.Contains(" node_modules tools data bin fuzz ", " "+name+" ") {
+				return filepath.SkipDir
+			}
+			return nil
+		}
+		switch path.Ext(file) {
+		case ".go", ".proto", ".md", ".mjs", ".tla", ".txt", ".plan", ".patch", ".html", ".svg", ".yaml", ".yml":
+		default:
+			return nil
+		}
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		files++
+		file = filepath.ToSlash(file)
+		text = append([]byte(file+"\n"), text...)
+		lower := bytes.ToLower(text)
+		for i, pattern := range patterns {
+			if !bytes.Contains(lower, beginnings[i]) {
+				continue
+			}
+			if found := pattern.Find(text); found != nil {
+				used[file] = true
+				if keeps[file] == "" {
+					t.Errorf("%s says %q: say %q instead", file, found, replaced[i].use)
+				}
+			}
+		}
+		return nil
+	}))
+	require.Greater(t, files, 500, "the test looks at the wrong place")
+	for file := range keeps {
+		assert.True(t, used[file], "%s needs no exception any more", file)
+	}
+}
+
+func TestNamesAreTheFieldsOwn(t *testing.T) {
+	chdirToRoot(t)
+	names := 0
+	check := func(fset *token.FileSet, id *ast.Ident) {
+		names++
+		for _, word := range inName.FindAllString(id.Name, -1) {
+			if use := notNames[strings.ToLower(word)]; use != "" {
+				t.Errorf("%s: %s: say %q instead of %q", fset.Position(id.Pos()), id.Name, use, word)
+			}
+		}
+	}
+	forEachGoFile(t, func(fset *token.FileSet, parsed *ast.File) {
+		ast.Inspect(parsed, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.TypeSpec:
+				check(fset, n.Name)
+			case *ast.FuncDecl:
+				check(fset, n.Name)
+			case *ast.Field:
+				for _, id := range n.Names {
+					check(fset, id)
+				}
+			case *ast.ValueSpec:
+				for _, id := range n.Names {
+					check(fset, id)
+				}
+			}
+			return true
+		})
+	})
+	require.Greater(t, names, 10_000, "the test looks at the wrong place")
+}
+
+// inName matches a word of a name in camel case.
+var inName = regexp.MustCompile(`[A-Z]?[a-z]+|[A-Z]+`)

@@ -1,0 +1,105 @@
+package main
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/internal/testenv"
+)
+
+const tiny = "lockstep/tools/skips/testdata/tiny"
+
+// Each case checks the output of the go command for a package in testdata.
+func TestVerdict(t *testing.T) {
+	testenv.Slow(t, "runs other tests")
+	const both = tiny + " TestNeedsATool no tool\n" + tiny + " TestHasParts/one no part\n"
+	for name, c := range map[string]struct {
+		folder    string // of testdata
+		arguments []string
+		tiny      string // what TestFailsWhenAsked does
+		skips     string
+		lenient   bool
+		fails     string // what the error says; empty: none
+		prints    []string
+	}{
+		"explained skips": {folder: "tiny", skips: both},
+		"a missing program in a strict run": {
+			folder: "tiny", skips: tiny + " TestHasParts/one no part\n", fails: "unexpected skips",
+			prints: []string{"skipped: " + tiny + " TestNeedsATool: tiny_test.go:11: needs hammer"},
+		},
+		"what -short leaves out": {folder: "tiny", skips: both, arguments: []string{"-short"}, prints: []string{"1  more time"}},
+		"a missing program": {
+			folder: "tiny", skips: tiny + " TestHasParts/one no part\n", lenient: true, prints: []string{"1  hammer  ", "  TestNeedsATool\n"},
+		},
+		"a skip that names no remedy": {folder: "tiny", lenient: true, fails: "unexpected skips", prints: []string{"not here"}},
+		"a reason without a skip": {
+			folder: "tiny", skips: both + tiny + " TestPasses no need\n", fails: "unexpected skips",
+			prints: []string{"no longer skipped: " + tiny + " TestPasses"},
+		},
+		"a condition without a skip": {folder: "tiny", skips: both + tiny + " TestPasses if there is no tool\n"},
+		"a failure":                  {folder: "tiny", tiny: "fail", skips: both, fails: "tests failed"},
+		"a panic":                    {folder: "tiny", tiny: "panic", skips: both, fails: "tests failed"},
+		"an exit":                    {folder: "tiny", tiny: "exit", skips: both, fails: "tests failed"},
+		"what cannot be compiled":    {folder: "broken", fails: "tests failed"},
+		"a choice that fits nobody":  {folder: "tiny", arguments: []string{"-run", "Nobody"}, fails: "no test ran"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			allowed, err := parseSkips(c.skips)
+			require.NoError(t, err)
+			var out bytes.Buffer
+			err = check(bytes.NewReader(goTest(t, c.tiny, append(c.arguments, "./testdata/"+c.folder)...)), &out, allowed, !c.lenient)
+			if c.fails == "" {
+				require.NoError(t, err)
+			} else {
+				require.ErrorContains(t, err, c.fails)
+			}
+			for _, text := range c.prints {
+				assert.Contains(t, out.String(), text)
+			}
+			assert.NotContains(t, out.String(), "=== RUN")
+		})
+	}
+}
+
+// goTest returns the output of the go command, whether the tests pass or fail.
+func goTest(t *testing.T, tiny string, arguments ...string) []byte {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "go", append([]string{"test", "-json"}, arguments...)...)
+	cmd.Env = append(os.Environ(), "TINY="+tiny)
+	out, err := cmd.Output()
+	if err != nil {
+		var exit *exec.ExitError
+		require.ErrorAs(t, err, &exit)
+	}
+	return out
+}
+
+func TestEachExplainedTestExists(t *testing.T) {
+	allowed, err := parseSkips(explained)
+	require.NoError(t, err)
+	require.NotEmpty(t, allowed)
+	for skipped := range allowed {
+		name, _, _ := strings.Cut(skipped.Test, "/")
+		files, err := filepath.Glob(filepath.Join("..", "..", strings.TrimPrefix(skipped.Package, "lockstep"), "*_test.go"))
+		require.NoError(t, err)
+		found := false
+		for _, file := range files {
+			source, err := os.ReadFile(file)
+			require.NoError(t, err)
+			found = found || bytes.Contains(source, []byte("func "+name+"("))
+		}
+		assert.True(t, found, "skips.txt names %v, which does not exist", skipped)
+	}
+}
+
+func TestSkipsNeedReasons(t *testing.T) {
+	_, err := parseSkips("lockstep/engine TestApply\n")
+	require.ErrorContains(t, err, "needs a package, a test and a reason")
+}
