@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"lockstep/internal/traffic"
+	"lockstep/internal/clienthooks"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
@@ -155,7 +155,7 @@ type Deps struct {
 	Clusters func() []ConfiguredCluster
 	// Observer, if not nil, sees the traffic between the client and the nodes. Only tests of this
 	// module have observers.
-	Observer traffic.Observer
+	Observer clienthooks.Observer
 }
 
 func (d Deps) validate() error {

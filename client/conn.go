@@ -10,7 +10,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/traffic"
+	"lockstep/internal/clienthooks"
 	"lockstep/transport"
 )
 
@@ -255,20 +255,20 @@ func (l *link) observeRequestLocked(c *call, n *conn) {
 	if c.name == 0 {
 		c.name = l.cluster.lastCall.Add(1)
 	}
-	o.Request(traffic.Sending{Call: c.name, Attempt: c.attempts + 1, Node: n.node(), Frame: &c.frame})
+	o.Request(clienthooks.Sending{Call: c.name, Attempt: c.attempts + 1, Node: n.node(), Frame: &c.frame})
 }
 
 // observeAnswer reports an answer that arrived on n.
 func (l *link) observeAnswer(c *call, n *conn, f *lockstepv1.NodeFrame) {
 	if o := l.cluster.deps.Observer; o != nil {
-		o.Answer(traffic.Sending{Call: c.name, Attempt: c.attempts, Node: n.node(), Frame: &c.frame}, f)
+		o.Answer(clienthooks.Sending{Call: c.name, Attempt: c.attempts, Node: n.node(), Frame: &c.frame}, f)
 	}
 }
 
 // observeAcknowledged reports an acknowledgement of a message sent at the observer's time sent.
-func (s *Session) observeAcknowledged(what traffic.Acknowledged, sent time.Duration, behind bool) {
+func (s *Session) observeAcknowledged(what clienthooks.Acknowledged, sent time.Duration, behind bool) {
 	if o := s.cluster.deps.Observer; o != nil {
-		o.Acknowledged(traffic.Acknowledgement{
+		o.Acknowledged(clienthooks.Acknowledgement{
 			Session: uint64(s.id), What: what, Sent: sent,
 			TTL: s.lifetime.ttl, Grace: s.lifetime.grace, Behind: behind,
 		})
@@ -278,21 +278,21 @@ func (s *Session) observeAcknowledged(what traffic.Acknowledged, sent time.Durat
 // observeChangeLocked reports the session's state.
 func (s *Session) observeChangeLocked() {
 	if o := s.cluster.deps.Observer; o != nil {
-		o.SessionChanged(traffic.SessionChange{
+		o.SessionChanged(clienthooks.SessionChange{
 			Session: uint64(s.id), State: uint8(s.state), TTL: s.lifetime.ttl, Grace: s.lifetime.grace, Cause: s.cause,
 		})
 	}
 }
 
 // hooksHandle gives the embedded field an unexported name.
-type hooksHandle = traffic.SessionHandle
+type hooksHandle = clienthooks.SessionHandle
 
-// sessionHooks implements traffic.SessionHooks.
+// sessionHooks implements clienthooks.SessionHooks.
 type sessionHooks struct{ session *Session }
 
-func (h sessionHooks) Credential() traffic.Credential {
+func (h sessionHooks) Credential() clienthooks.Credential {
 	s := h.session
-	return traffic.Credential{Session: uint64(s.id), Secret: s.secret, Cluster: string(s.cluster.origin())}
+	return clienthooks.Credential{Session: uint64(s.id), Secret: s.secret, Cluster: string(s.cluster.origin())}
 }
 
 func (h sessionHooks) Abandon() {

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/traffic"
+	"lockstep/internal/clienthooks"
 	"lockstep/transport/simnet"
 )
 
@@ -25,40 +25,40 @@ type notebook struct {
 
 	mu       sync.Mutex
 	lines    []string
-	requests map[traffic.Sending]bool
-	acks     []traffic.Acknowledgement
+	requests map[clienthooks.Sending]bool
+	acks     []clienthooks.Acknowledgement
 	ackedAt  []time.Duration
 	states   []State
 }
 
-var _ traffic.Observer = (*notebook)(nil)
+var _ clienthooks.Observer = (*notebook)(nil)
 
 func (n *notebook) Now() time.Duration { return mono.Since(n.start) }
 
-func (n *notebook) Request(s traffic.Sending) {
+func (n *notebook) Request(s clienthooks.Sending) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lines = append(n.lines, fmt.Sprintf("%d.%d to %s: %T", s.Call, s.Attempt, s.Node, s.Frame.GetBody()))
-	n.requests[traffic.Sending{Call: s.Call, Attempt: s.Attempt}] = true
+	n.requests[clienthooks.Sending{Call: s.Call, Attempt: s.Attempt}] = true
 }
 
-func (n *notebook) Answer(s traffic.Sending, f *lockstepv1.NodeFrame) {
+func (n *notebook) Answer(s clienthooks.Sending, f *lockstepv1.NodeFrame) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lines = append(n.lines, fmt.Sprintf("%d.%d from %s: %T to %T", s.Call, s.Attempt, s.Node, f.GetBody(), s.Frame.GetBody()))
-	if !n.requests[traffic.Sending{Call: s.Call, Attempt: s.Attempt}] {
+	if !n.requests[clienthooks.Sending{Call: s.Call, Attempt: s.Attempt}] {
 		n.lines = append(n.lines, "an answer to what was never asked")
 	}
 }
 
-func (n *notebook) Acknowledged(a traffic.Acknowledgement) {
+func (n *notebook) Acknowledged(a clienthooks.Acknowledgement) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.acks = append(n.acks, a)
 	n.ackedAt = append(n.ackedAt, n.Now())
 }
 
-func (n *notebook) SessionChanged(c traffic.SessionChange) {
+func (n *notebook) SessionChanged(c clienthooks.SessionChange) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.states = append(n.states, State(c.State))
@@ -67,7 +67,7 @@ func (n *notebook) SessionChanged(c traffic.SessionChange) {
 // observed starts a client process with an observer on the given host.
 func (s *service) observed(t *testing.T, host string) (*Client, *notebook) {
 	t.Helper()
-	n := &notebook{start: mono.Now(), requests: make(map[traffic.Sending]bool)}
+	n := &notebook{start: mono.Now(), requests: make(map[clienthooks.Sending]bool)}
 	cfg := DefaultConfig(s.nodes[0].GetAddress())
 	c, err := New(t.Context(), cfg, Deps{
 		Network: s.net.Host(host, simnet.AsClient(host)), Clocks: realClocks(),
@@ -145,7 +145,7 @@ func TestObserverIsToldWhenAcknowledgedHeartbeatsWereSent(t *testing.T) {
 		pass(5 * time.Second)
 		require.GreaterOrEqual(t, len(n.acks), 4)
 		opening := n.acks[0]
-		assert.Equal(t, traffic.AcknowledgedOpening, opening.What)
+		assert.Equal(t, clienthooks.AcknowledgedOpening, opening.What)
 		assert.Equal(t, begun, opening.Sent)
 		for i, a := range n.acks {
 			assert.Equal(t, session.ID(), SessionID(a.Session))
@@ -153,7 +153,7 @@ func TestObserverIsToldWhenAcknowledgedHeartbeatsWereSent(t *testing.T) {
 			assert.Equal(t, 2*time.Second, a.Grace)
 			assert.Equal(t, 10*time.Millisecond, n.ackedAt[i]-a.Sent, "the sending, not the answer")
 			if i > 0 {
-				assert.Equal(t, traffic.AcknowledgedHeartbeat, a.What)
+				assert.Equal(t, clienthooks.AcknowledgedHeartbeat, a.What)
 				assert.Greater(t, a.Sent, n.acks[i-1].Sent)
 			}
 		}
@@ -183,7 +183,7 @@ type interrupter struct {
 	end context.CancelFunc
 }
 
-func (i *interrupter) Answer(s traffic.Sending, f *lockstepv1.NodeFrame) {
+func (i *interrupter) Answer(s clienthooks.Sending, f *lockstepv1.NodeFrame) {
 	i.notebook.Answer(s, f)
 	if f.GetProblem() != nil && i.end != nil {
 		i.end()
@@ -198,7 +198,7 @@ func (i *interrupter) Answer(s traffic.Sending, f *lockstepv1.NodeFrame) {
 func TestAnswerThatArrivesWhileItIsGivenUp(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
-		i := &interrupter{notebook: &notebook{start: mono.Now(), requests: make(map[traffic.Sending]bool)}}
+		i := &interrupter{notebook: &notebook{start: mono.Now(), requests: make(map[clienthooks.Sending]bool)}}
 		c, err := New(t.Context(), DefaultConfig(s.nodes[0].GetAddress()), Deps{
 			Network: s.net.Host("c", simnet.AsClient("c")), Clocks: realClocks(), Rand: rand.New(rand.NewPCG(1, 2)), Observer: i,
 		})
@@ -234,5 +234,5 @@ func TestAnswerThatArrivesWhileItIsGivenUp(t *testing.T) {
 	})
 }
 
-// Dialed implements traffic.Observer.
-func (*notebook) Dialed(string) traffic.Observer { return nil }
+// Dialed implements clienthooks.Observer.
+func (*notebook) Dialed(string) clienthooks.Observer { return nil }

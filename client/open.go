@@ -19,12 +19,12 @@ import (
 	"lockstep/internal/clientconfig"
 	"lockstep/internal/configfile"
 	"lockstep/transport"
+	"lockstep/transport/authn"
+	"lockstep/transport/certreload"
 	"lockstep/transport/certs"
-	"lockstep/transport/choice"
 	"lockstep/transport/clocks"
 	"lockstep/transport/clocks/system"
-	"lockstep/transport/renewal"
-	"lockstep/transport/secure"
+	"lockstep/transport/quictcp"
 )
 
 // Open connects to a cluster over TCP or QUIC, with mutual TLS. It fails if no node answers before ctx or the request
@@ -91,8 +91,8 @@ func (o *openOptions) openNetwork(found *clientconfig.Found) (_ transport.Networ
 	if err != nil {
 		return nil, nil, err
 	}
-	gate := secure.New(secure.Deps{Credentials: credentials.current, Logger: o.logger})
-	network, err := choice.New(choice.DefaultConfig(transport.Name(found.Transport.Value)), choice.Deps{Auth: gate})
+	gate := authn.New(authn.Deps{Credentials: credentials.current, Logger: o.logger})
+	network, err := quictcp.New(quictcp.DefaultConfig(transport.Name(found.Transport.Value)), quictcp.Deps{Auth: gate})
 	if err != nil {
 		return nil, nil, &Error{Op: opOpen, Err: ErrUnavailable, Detail: "the network cannot be used", Cause: err}
 	}
@@ -240,7 +240,7 @@ const certificateInterval = time.Minute
 // credentials holds the certificates of a client. If they come from files, it reads the files again for each
 // new connection, so that a client can run for longer than its certificate is valid.
 type credentials struct {
-	keeper *renewal.Reloader
+	keeper *certreload.Reloader
 	// fixed is set for given bytes, which never change.
 	fixed bool
 }
@@ -260,20 +260,20 @@ func newCredentials(given *clientconfig.PEM, found *clientconfig.Found, clocks c
 		}
 		names, from = certs.Pair{File: files.Cert.Value, KeyFile: files.Key.Value, CAFile: files.CA.Value}, files.Cert.Value
 	}
-	read := func() (renewal.Files, error) {
+	read := func() (certreload.Files, error) {
 		if given != nil {
-			return renewal.Files(*given), nil
+			return certreload.Files(*given), nil
 		}
 		p, err := files.Read()
-		return renewal.Files(p), err
+		return certreload.Files(p), err
 	}
 	first, err := read()
 	if err != nil {
 		return nil, unusable(err, "")
 	}
-	keeper, err := renewal.New(first, renewal.Deps{
+	keeper, err := certreload.New(first, certreload.Deps{
 		Read: read,
-		Load: func(f renewal.Files) (*certs.Credentials, error) {
+		Load: func(f certreload.Files) (*certs.Credentials, error) {
 			return load(f, names, found.ServerName.Value, clocks.Wall)
 		},
 		Clock:  clocks.Mono,
@@ -293,7 +293,7 @@ func absolute(name string) string {
 	return name
 }
 
-func load(f renewal.Files, names certs.Pair, serverName string, wall func() time.Time) (*certs.Credentials, error) {
+func load(f certreload.Files, names certs.Pair, serverName string, wall func() time.Time) (*certs.Credentials, error) {
 	names.Cert, names.Key = f.Cert, f.Key
 	own, err := certs.Load(f.CA, names, wall)
 	if err != nil {
@@ -316,7 +316,7 @@ func (c *credentials) current() *certs.Credentials {
 
 // follow closes connections of the network to nodes that are no longer trusted, and logs when a certificate
 // expires soon, until the returned function is called.
-func (c *credentials) follow(network renewal.Connections) (stop func()) {
+func (c *credentials) follow(network certreload.Connections) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	go c.keeper.Follow(ctx, certificateInterval, network)
 	return cancel

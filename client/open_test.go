@@ -22,10 +22,10 @@ import (
 	"lockstep/nodes"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/raftwire/memstore"
+	"lockstep/transport/authn"
 	"lockstep/transport/certs"
 	"lockstep/transport/clocks/system"
 	"lockstep/transport/quic"
-	"lockstep/transport/secure"
 )
 
 // node starts a cluster of one node over QUIC on loopback, and writes what a
@@ -55,7 +55,7 @@ func nodeAndAuthority(t *testing.T) (dataDir string, authority *certs.Authority)
 	require.NoError(t, err)
 
 	network, err := quic.New(quic.DefaultConfig(), quic.Deps{
-		Sockets: func(string) (net.PacketConn, error) { return packets, nil }, Auth: secure.Fixed(credentials),
+		Sockets: func(string) (net.PacketConn, error) { return packets, nil }, Auth: authn.Fixed(credentials),
 	})
 	require.NoError(t, err)
 	cfg := nodes.DefaultConfig()

@@ -4,13 +4,13 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/point"
+	"lockstep/internal/logpos"
 )
 
-func position(p *lockstepv1.Position) Position { return Position(point.At(p.GetIndex(), p.GetN())) }
+func position(p *lockstepv1.Position) Position { return Position(logpos.At(p.GetIndex(), p.GetN())) }
 
 func wirePosition(p Position) *lockstepv1.Position {
-	return &lockstepv1.Position{Index: point.Point(p).Index(), N: point.Point(p).N()}
+	return &lockstepv1.Position{Index: logpos.Point(p).Index(), N: logpos.Point(p).N()}
 }
 
 func later(a, b Position) Position {
@@ -61,7 +61,7 @@ func (c *Cluster) origin() origin {
 
 func (o origin) position(p *Position) {
 	if *p != (Position{}) {
-		*p = Position(point.Point(*p).In(string(o)))
+		*p = Position(logpos.Point(*p).In(string(o)))
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/client/admin/federation"
 	"lockstep/client/clienttest"
-	"lockstep/internal/traffic"
+	"lockstep/internal/clienthooks"
 	"lockstep/nodes/nodestest"
 )
 
@@ -172,17 +172,17 @@ type routeCounter struct{ dials, tables, redirects atomic.Int32 }
 
 func (n *routeCounter) attach(_ *client.Config, deps *client.Deps) { deps.Observer = n }
 
-func (*routeCounter) Now() time.Duration                   { return 0 }
-func (*routeCounter) Request(traffic.Sending)              {}
-func (*routeCounter) Acknowledged(traffic.Acknowledgement) {}
-func (*routeCounter) SessionChanged(traffic.SessionChange) {}
+func (*routeCounter) Now() time.Duration                       { return 0 }
+func (*routeCounter) Request(clienthooks.Sending)              {}
+func (*routeCounter) Acknowledged(clienthooks.Acknowledgement) {}
+func (*routeCounter) SessionChanged(clienthooks.SessionChange) {}
 
-func (n *routeCounter) Dialed(string) traffic.Observer {
+func (n *routeCounter) Dialed(string) clienthooks.Observer {
 	n.dials.Add(1)
 	return n
 }
 
-func (n *routeCounter) Answer(_ traffic.Sending, f *lockstepv1.NodeFrame) {
+func (n *routeCounter) Answer(_ clienthooks.Sending, f *lockstepv1.NodeFrame) {
 	if f.GetRoutes() != nil {
 		n.tables.Add(1)
 	}

@@ -8,8 +8,8 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
+	"lockstep/internal/clienthooks"
 	"lockstep/internal/probe"
-	"lockstep/internal/traffic"
 )
 
 const (
@@ -87,7 +87,7 @@ func (o sessionOptions) check() error {
 func (c *Cluster) newOpening(secret []byte) *opening {
 	s := &Session{cluster: c, link: c.leastLoadedLink(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
 	s.feed.session = s
-	s.hooksHandle = traffic.NewSessionHandle(sessionHooks{s})
+	s.hooksHandle = clienthooks.NewSessionHandle(sessionHooks{s})
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	o := &opening{query: newQuery("open session", ""), opens: s}
 	o.handler = o
@@ -108,7 +108,7 @@ func (o *opening) init(f *lockstepv1.NodeFrame) error {
 	s.lifetime.ttl, s.lifetime.grace = time.Duration(opened.GetTtlNs()), time.Duration(opened.GetGraceNs())
 	s.interval = heartbeatInterval(s.lifetime.ttl, s.lifetime.grace)
 	s.feed.seen = position(opened.GetPosition())
-	s.observeAcknowledged(traffic.AcknowledgedOpening, o.stamp, false /* behind */)
+	s.observeAcknowledged(clienthooks.AcknowledgedOpening, o.stamp, false /* behind */)
 	// The service's deadline counts from the commit, which came after the first sending. The
 	// answer is therefore as good as an acknowledged heartbeat.
 	s.lifetime.span = validity.Since(o.first, validity.SessionLength(s.lifetime.ttl, s.lifetime.grace))

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/point"
+	"lockstep/internal/logpos"
 	"lockstep/internal/probe"
 )
 
@@ -139,7 +139,7 @@ func (r *request) issueLocked() {
 		return
 	}
 	r.sequence, s.window.open[sequence] = sequence, r
-	seen := point.Point(s.feed.seen)
+	seen := logpos.Point(s.feed.seen)
 	r.seen.Index, r.seen.N = seen.Index(), seen.N()
 	r.header.Session = uint64(s.id)
 	r.header.Sequence, r.header.AcknowledgedThrough = sequence, s.window.acked

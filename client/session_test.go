@@ -13,7 +13,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/internal/backend"
-	"lockstep/internal/point"
+	"lockstep/internal/logpos"
 	"lockstep/transport/simnet"
 )
 
@@ -391,7 +391,7 @@ func TestErrorsTellWhatHappened(t *testing.T) {
 	assert.EqualError(t, e, "lockstep: acquire /a: the lock is not free (held by session 3 with token 9) (try again in 1s): context canceled")
 	require.ErrorIs(t, e, ErrHeld)
 	require.ErrorIs(t, e, context.Canceled)
-	gone := &CompactedError{Oldest: Position(point.At(3, 1))}
+	gone := &CompactedError{Oldest: Position(logpos.At(3, 1))}
 	require.ErrorIs(t, gone, ReasonCompacted)
 	assert.False(t, errors.Is(gone, ErrHeld))
 }

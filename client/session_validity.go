@@ -5,8 +5,8 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
+	"lockstep/internal/clienthooks"
 	"lockstep/internal/probe"
-	"lockstep/internal/traffic"
 )
 
 // lifetime says how long a session and its grants are valid. Guarded by Session.mu.
@@ -52,7 +52,7 @@ func (s *Session) acknowledged(from validity.Reading, stamp time.Duration, r *lo
 	if behind {
 		probe.Reached(probe.ClientBeatOvertookEvents)
 	}
-	s.observeAcknowledged(traffic.AcknowledgedHeartbeat, stamp, behind)
+	s.observeAcknowledged(clienthooks.AcknowledgedHeartbeat, stamp, behind)
 	now := s.cluster.now()
 	if s.state == StateJeopardy && s.lifetime.span != (validity.Span{}) {
 		probe.Reached(probe.ClientHeardWhileInJeopardy)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/internal/point"
+	"lockstep/internal/logpos"
 )
 
 // SessionID identifies a session within an epoch. 0 is not a session.
@@ -49,18 +49,18 @@ func (t LogTime) Sub(u LogTime) time.Duration { return time.Duration(t - u) }
 // Position marks a point in the history of the service's locks. Programs keep it, and give it to
 // WatchAfter to continue from there. Its contents are opaque. The zero Position precedes
 // everything.
-type Position point.Point
+type Position logpos.Point
 
 // Compare returns -1, 0 or +1 if p is before, equal to or after q. Both must come from the same
 // cluster.
-func (p Position) Compare(q Position) int { return point.Point(p).Compare(point.Point(q)) }
+func (p Position) Compare(q Position) int { return logpos.Point(p).Compare(logpos.Point(q)) }
 
 // Cluster returns the cluster to whose history the position belongs. It is empty without a federation.
-func (p Position) Cluster() string { return point.Point(p).Cluster() }
+func (p Position) Cluster() string { return logpos.Point(p).Cluster() }
 
 // String returns the position as text for ParsePosition.
 func (p Position) String() string {
-	at := point.Point(p)
+	at := logpos.Point(p)
 	text := strconv.FormatUint(at.Index(), 10)
 	if at.N() != ^uint32(0) {
 		text += fmt.Sprintf(".%d", at.N())
@@ -80,13 +80,13 @@ func ParsePosition(s string) (Position, error) {
 		return Position{}, invalid("", "position %q is not index.n", s)
 	}
 	if !dotted {
-		return Position(point.At(i, ^uint32(0)).In(cluster)), nil
+		return Position(logpos.At(i, ^uint32(0)).In(cluster)), nil
 	}
 	m, err := strconv.ParseUint(n, 10, 32)
 	if err != nil {
 		return Position{}, invalid("", "position %q is not index.n", s)
 	}
-	return Position(point.At(i, uint32(m)).In(cluster)), nil
+	return Position(logpos.At(i, uint32(m)).In(cluster)), nil
 }
 
 // MarshalText implements encoding.TextMarshaler.

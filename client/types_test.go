@@ -10,11 +10,11 @@ import (
 	"pgregory.net/rapid"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/point"
+	"lockstep/internal/logpos"
 )
 
 func TestTokensAreStringsInJSON(t *testing.T) {
-	b, err := json.Marshal(GrantInfo{Path: "/a", Token: 1<<63 + 1, Mode: ModeShared, Since: Position(point.At(3, 2))})
+	b, err := json.Marshal(GrantInfo{Path: "/a", Token: 1<<63 + 1, Mode: ModeShared, Since: Position(logpos.At(3, 2))})
 	require.NoError(t, err)
 	assert.Contains(t, string(b), `"token":"9223372036854775809"`)
 	assert.Contains(t, string(b), `"mode":"shared"`)
@@ -38,7 +38,7 @@ func TestPositionsAreOpaque(t *testing.T) {
 
 func TestProp_PositionsPrintAndParse(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		p := Position(point.At(rapid.Uint64().Draw(t, "index"), rapid.Uint32().Draw(t, "n")))
+		p := Position(logpos.At(rapid.Uint64().Draw(t, "index"), rapid.Uint32().Draw(t, "n")))
 		q, err := ParsePosition(p.String())
 		require.NoError(t, err)
 		require.Equal(t, p, q)
@@ -55,7 +55,7 @@ func TestProp_PositionsPrintAndParse(t *testing.T) {
 	}
 	whole, err := ParsePosition("12")
 	require.NoError(t, err)
-	assert.Equal(t, Position(point.At(12, ^uint32(0))), whole, "a bare index is the whole entry")
+	assert.Equal(t, Position(logpos.At(12, ^uint32(0))), whole, "a bare index is the whole entry")
 }
 
 // Every reason, code, kind and state of the protocol has a value and a name in this package.

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/point"
+	"lockstep/internal/logpos"
 	"lockstep/transport"
 )
 
@@ -132,7 +132,7 @@ func TestWatchFromAPosition(t *testing.T) {
 		w.happen(10)
 		c := s.connect(t, "c")
 		var got []Token
-		for e, err := range c.Watch(t.Context(), "/", WatchAfter(Position(point.At(7, 1))), WatchExact()) {
+		for e, err := range c.Watch(t.Context(), "/", WatchAfter(Position(logpos.At(7, 1))), WatchExact()) {
 			require.NoError(t, err)
 			got = append(got, e.Token)
 			if len(got) == 3 {
@@ -159,7 +159,7 @@ func TestWatchWithListing(t *testing.T) {
 		require.NoError(t, <-done)
 		require.Len(t, got, 2)
 		assert.Equal(t, EventListing, got[0].Kind)
-		assert.Equal(t, Position(point.At(3, 1)), got[0].Position)
+		assert.Equal(t, Position(logpos.At(3, 1)), got[0].Position)
 		require.Len(t, got[0].Locks, 2)
 		assert.Len(t, got[0].Locks[0].Holders, 2, "told in two records")
 		assert.EqualValues(t, 4, got[1].Token)
@@ -174,14 +174,14 @@ func TestWatchBehindTheHistoryStartsOverWithAListing(t *testing.T) {
 		w.oldest = 10
 		c := s.connect(t, "c")
 		n := 0
-		for e, err := range c.Watch(t.Context(), "/", WatchAfter(Position(point.At(3, 1)))) {
+		for e, err := range c.Watch(t.Context(), "/", WatchAfter(Position(logpos.At(3, 1)))) {
 			n++
 			if n == 1 {
 				var gone *CompactedError
 				require.ErrorAs(t, err, &gone)
-				assert.Equal(t, Position(point.At(10, 1)), gone.Oldest)
+				assert.Equal(t, Position(logpos.At(10, 1)), gone.Oldest)
 				assert.Len(t, gone.Locks, 2)
-				assert.Equal(t, Position(point.At(20, 1)), gone.Position)
+				assert.Equal(t, Position(logpos.At(20, 1)), gone.Position)
 				w.happen(1)
 				continue
 			}
@@ -196,8 +196,8 @@ func TestWatchBehindTheHistoryStartsOverWithAListing(t *testing.T) {
 // listing must not be older than what the watch has already yielded.
 func TestListingIsNeverOlderThanWhatWasTold(t *testing.T) {
 	for name, opts := range map[string][]WatchOption{
-		"history is gone": {WatchAfter(Position(point.At(8, 1)))},
-		"as asked for":    {WatchAfter(Position(point.At(8, 1))), WatchListing()},
+		"history is gone": {WatchAfter(Position(logpos.At(8, 1)))},
+		"as asked for":    {WatchAfter(Position(logpos.At(8, 1))), WatchListing()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(t *testing.T) {
@@ -225,7 +225,7 @@ func TestListingIsNeverOlderThanWhatWasTold(t *testing.T) {
 				w.happen(4)
 				time.Sleep(time.Minute) //nolint:forbidigo // virtual time
 				synctest.Wait()
-				require.Equal(t, []Position{Position(point.At(9, 1))}, listed)
+				require.Equal(t, []Position{Position(logpos.At(9, 1))}, listed)
 				cancel()
 				<-done
 			})

@@ -27,11 +27,11 @@ import (
 	"lockstep/internal/clientconfig"
 	"lockstep/nodes/nodestest"
 	"lockstep/transport"
+	"lockstep/transport/authn"
 	"lockstep/transport/certs"
 	"lockstep/transport/certs/pki"
-	"lockstep/transport/choice"
 	"lockstep/transport/quic"
-	"lockstep/transport/secure"
+	"lockstep/transport/quictcp"
 	"lockstep/transport/tcp"
 )
 
@@ -168,7 +168,7 @@ func networkOf(dir, cert, key string) (transport.Network, error) {
 	if err != nil {
 		return nil, err
 	}
-	return choice.New(choice.DefaultConfig(attackersTransport()), choice.Deps{Auth: secure.Fixed(own)})
+	return quictcp.New(quictcp.DefaultConfig(attackersTransport()), quictcp.Deps{Auth: authn.Fixed(own)})
 }
 
 // attackersTransport returns the transport of the environment, or the one that clients prefer.

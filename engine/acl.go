@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"lockstep/engine/authz"
 	"lockstep/engine/mode"
-	"lockstep/engine/rights"
 )
 
 // SetACL replaces the access control list. Holders keep what they hold. Requests that wait for
@@ -16,7 +16,7 @@ type SetACL struct {
 	Request
 	// List.Passwords holds changes, and not the full set. A password that it does not name stays as it is, so a client that knows
 	// nothing of passwords neither drops one nor brings one back.
-	List rights.List
+	List authz.List
 	// Version is the version of the list that the caller has changed.
 	Version uint64
 	// AllowLockout allows the caller to give up its own rights as an operator, and to turn rights off by
@@ -26,7 +26,7 @@ type SetACL struct {
 
 // acl is the access control list with its version. It is immutable.
 type acl struct {
-	rights.List
+	authz.List
 	// version counts the changes of the list.
 	version uint64
 	// review covers the waiters whose rights must be checked again.
@@ -34,23 +34,23 @@ type acl struct {
 }
 
 // quotaOf returns the quota of a principal. There are none without a list.
-func (a *acl) quotaOf(principal string) rights.Quota {
+func (a *acl) quotaOf(principal string) authz.Quota {
 	if a == nil {
-		return rights.Quota{}
+		return authz.Quota{}
 	}
 	return a.QuotaOf(principal)
 }
 
 // ACL returns the access control list and its version, which is 0 if no list was ever set.
-func (st *state) ACL() (list rights.List, version uint64) {
+func (st *state) ACL() (list authz.List, version uint64) {
 	if st.acl == nil {
-		return rights.List{}, 0
+		return authz.List{}, 0
 	}
 	return st.acl.List, st.acl.version
 }
 
 // RightsOf returns the rights of a principal.
-func (st *state) RightsOf(principal string) *rights.Of {
+func (st *state) RightsOf(principal string) *authz.Of {
 	if st.acl == nil {
 		return nil
 	}
@@ -60,7 +60,7 @@ func (st *state) RightsOf(principal string) *rights.Of {
 // HidesSession reports whether a principal must not learn that a session of owner exists. Session IDs can
 // be guessed.
 func (st *state) HidesSession(owner, principal string) bool {
-	return owner != principal && !st.RightsOf(principal).May(rights.Read, everything)
+	return owner != principal && !st.RightsOf(principal).May(authz.Read, everything)
 }
 
 func (c *SetACL) check() string {
@@ -83,7 +83,7 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 		return e.lockout("nobody would have the right admin at / to change rights: first give it to an operator")
 	case !c.AllowLockout && len(c.List.Rules) == 0 && len(old.Rules) > 0:
 		return e.lockout("without any rule, everybody may do everything: confirm that you want this")
-	case !c.AllowLockout && slices.ContainsFunc(c.List.Revoked, func(r rights.Revoked) bool {
+	case !c.AllowLockout && slices.ContainsFunc(c.List.Revoked, func(r authz.Revoked) bool {
 		return r.Principal == s.client.Principal && r.Serial == "" && !slices.Contains(old.Revoked, r)
 	}):
 		return e.lockout(fmt.Sprintf("%q, who makes this change, would revoke its own certificate: "+
@@ -118,7 +118,7 @@ func (e *Engine) forbidden(s *session, c Command) Result {
 	if of == nil {
 		return nil
 	}
-	verb, path := rights.Acquire, ""
+	verb, path := authz.Acquire, ""
 	switch c := c.(type) {
 	case *Acquire:
 		path = c.Path
@@ -133,16 +133,16 @@ func (e *Engine) forbidden(s *session, c Command) Result {
 			return nil
 		}
 	case *SetValue:
-		verb, path = rights.Value, c.Path
+		verb, path = authz.Value, c.Path
 	case *Revoke:
-		verb, path = rights.Force, c.Path
+		verb, path = authz.Force, c.Path
 		if e.creatorOf(Leftover{c.Path, LeftoverGrant, c.Token}) == s.user {
 			return nil // it gives back what it has left behind
 		}
 	case *SetRules:
-		verb, path = rights.Admin, c.Path
+		verb, path = authz.Admin, c.Path
 	case *SetACL:
-		verb, path = rights.Admin, everything
+		verb, path = authz.Admin, everything
 	case onLock:
 		path, verb = c.lock()
 		if verb == 0 {
@@ -160,7 +160,7 @@ func (e *Engine) forbidden(s *session, c Command) Result {
 }
 
 // lacksAt denies a request because its principal lacks a permission on path.
-func (e *Engine) lacksAt(permission rights.Verbs, path string) Result {
+func (e *Engine) lacksAt(permission authz.Verbs, path string) Result {
 	return e.refuseWith(ReasonForbidden, Cause{Permission: permission, Path: path})
 }
 
@@ -181,7 +181,7 @@ func (e *Engine) mayWait(s *session, w *waiter) bool {
 		return true
 	}
 	for i := range w.requested {
-		if !of.May(rights.Acquire, w.requested[i].Path) {
+		if !of.May(authz.Acquire, w.requested[i].Path) {
 			return false
 		}
 	}

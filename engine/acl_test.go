@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // With many waiting requests, ending those without rights takes several entries. None of them is
@@ -42,7 +42,7 @@ func TestReviewOfRightsTakesSeveralEntries(t *testing.T) {
 			}
 		}
 	}
-	operators := rights.List{Rules: []rights.Rule{{Principal: "ops", Path: "/", Verbs: rights.Admin}}}
+	operators := authz.List{Rules: []authz.Rule{{Principal: "ops", Path: "/", Verbs: authz.Admin}}}
 	count(apply(&SetACL{Request: header(1), List: operators}))
 	require.Less(t, ended, 100)
 	require.Positive(t, ended)
@@ -62,6 +62,6 @@ func TestCertificatesOfNodesCanBeRevoked(t *testing.T) {
 	apply(&OpenSession{SecretHash: [32]byte{1}, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "ops"})
 	require.IsType(t, &Done{}, apply(&SetACL{
 		Request: Request{Session: 1, Sequence: 1},
-		List:    rights.List{Revoked: []rights.Revoked{{Principal: "node/n2", Before: 7}}},
+		List:    authz.List{Revoked: []authz.Revoked{{Principal: "node/n2", Before: 7}}},
 	}))
 }

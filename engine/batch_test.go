@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/api/routes"
+	"lockstep/engine/authz"
 	"lockstep/engine/mode"
-	"lockstep/engine/rights"
 )
 
 // everyCommand returns one command of each kind, with every field set.
@@ -43,10 +43,10 @@ func everyCommand() []Command {
 		&Revoke{Request: r, Path: "/a/b", Token: 1 << 50, Now: true},
 		&Revoke{Request: r, Path: "/a/b", Token: 7, Reason: "the deployment is stuck"},
 		&RevocationSeen{Request: r, Number: 1 << 50},
-		&SetACL{Request: r, Version: 1 << 50, AllowLockout: true, List: rights.List{
-			Rules:   []rights.Rule{{Principal: "o*", Path: "/", Verbs: rights.Admin}},
-			Quotas:  []rights.Quota{{Principal: "*", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 500}},
-			Revoked: []rights.Revoked{{Principal: "p", Before: 1 << 32}, {Principal: "q", Serial: "1f"}},
+		&SetACL{Request: r, Version: 1 << 50, AllowLockout: true, List: authz.List{
+			Rules:   []authz.Rule{{Principal: "o*", Path: "/", Verbs: authz.Admin}},
+			Quotas:  []authz.Quota{{Principal: "*", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 500}},
+			Revoked: []authz.Revoked{{Principal: "p", Before: 1 << 32}, {Principal: "q", Serial: "1f"}},
 		}},
 		&AcquireLease{
 			SecretHash: [32]byte{4}, Principal: "p", Label: "l", Host: "h", ClientKind: "k",
@@ -57,7 +57,7 @@ func everyCommand() []Command {
 		&ExtendLease{SecretHash: [32]byte{5}, Principal: "p", Path: "/p", Token: 3, Hold: time.Minute, Nonce: 1 << 63},
 		&ReleaseLease{SecretHash: [32]byte{5}, Principal: "p", Path: "/p", Token: 3},
 		&RaiseClusterVersion{Term: 3, Version: 1},
-		&SetACL{Request: r, List: rights.List{Quotas: []rights.Quota{{Principal: "*", Requests: 500, PriorityBelow: 300}}}},
+		&SetACL{Request: r, List: authz.List{Quotas: []authz.Quota{{Principal: "*", Requests: 500, PriorityBelow: 300}}}},
 		&Extend{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50, Hold: time.Minute},
 		&ChangeKeys{SecretHash: [32]byte{6}, Principal: "p", Label: "l", Host: "h", IsRetry: true, Keys: []KeyChange{
 			{Path: "/a", Token: 3, Until: 4, Action: KeyPut, Data: "v", Hold: time.Minute, Forced: true}, {Path: "/b", Blocked: true},

@@ -2,7 +2,7 @@ package engine
 
 import (
 	"lockstep/api/lockpath"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // Lengths of the shortest encodings. They allow refusing a count before memory is allocated for it.
@@ -91,7 +91,7 @@ func (x codec) rules(r *rules) codec {
 }
 
 // accessList encodes an access control list.
-func (x codec) accessList(l *rights.List) codec {
+func (x codec) accessList(l *authz.List) codec {
 	x = x.passwords(&l.Passwords)
 	x = elements(x, &l.Rules, minRightsBytes)
 	for i := range l.Rules {
@@ -112,7 +112,7 @@ func (x codec) accessList(l *rights.List) codec {
 	return x
 }
 
-func (x codec) passwords(list *[]rights.Password) codec {
+func (x codec) passwords(list *[]authz.Password) codec {
 	x = elements(x, list, minPasswordBytes)
 	for i := range *list {
 		p := &(*list)[i]

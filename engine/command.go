@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // CommandKind numbers the commands. The numbers are part of the log format.
@@ -25,7 +25,7 @@ type Command interface {
 // onLock is a request that concerns one lock. Its weight and the right that it needs follow from that.
 type onLock interface {
 	// lock returns the path of the lock, and the right that the request needs there, or 0.
-	lock() (path string, needs rights.Verbs)
+	lock() (path string, needs authz.Verbs)
 }
 
 // Request identifies a mutating request of a session, for exactly-once execution. Every client
@@ -160,7 +160,7 @@ type Release struct {
 	Token Token
 }
 
-func (c *Release) lock() (string, rights.Verbs) { return c.Path, 0 }
+func (c *Release) lock() (string, authz.Verbs) { return c.Path, 0 }
 
 // Cancel cancels the request with sequence Target, whether or not it has arrived.
 //
@@ -183,7 +183,7 @@ type Convert struct {
 	Wait  Waiting
 }
 
-func (c *Convert) lock() (string, rights.Verbs) { return c.Path, rights.Acquire }
+func (c *Convert) lock() (string, authz.Verbs) { return c.Path, authz.Acquire }
 
 // SetRules changes how the locks of a namespace are queued and granted. Zero fields leave their
 // rule unchanged. Path is the namespace (a first path segment), or "/" for all namespaces without
@@ -228,7 +228,7 @@ type Revoke struct {
 	Reason string
 }
 
-func (c *Revoke) lock() (string, rights.Verbs) { return c.Path, rights.Force }
+func (c *Revoke) lock() (string, authz.Verbs) { return c.Path, authz.Force }
 
 // RevocationSeen confirms the revocation with this Number after the client has stopped considering
 // the grant valid.

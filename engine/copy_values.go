@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"lockstep/api/routes"
+	"lockstep/engine/authz"
 	"lockstep/engine/fingerprint"
-	"lockstep/engine/rights"
 )
 
 const (
@@ -47,7 +47,7 @@ type copyMark struct {
 	number Token
 }
 
-func (*CopyValues) lock() (string, rights.Verbs) { return everything, rights.Admin }
+func (*CopyValues) lock() (string, authz.Verbs) { return everything, authz.Admin }
 
 func (c *CopyValues) check() string {
 	if len(c.Values) > MaxCopiedValues || EpochOf(c.Number) >= MaxEpoch {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/engine/authz"
 	"lockstep/engine/mode"
-	"lockstep/engine/rights"
 )
 
 // randomOwners are a set of sessions whose owners lock, convert and release at random, under rules that
@@ -30,10 +30,10 @@ func newRandomOwners(t *testing.T, rng *rand.Rand, scheme Scheme) *randomOwners 
 		c.apply(&OpenSession{SecretHash: [32]byte{byte(i + 1)}, TTL: DefaultTTL, Grace: DefaultTTL / 2, Principal: fmt.Sprint(i)})
 	}
 	if rng.IntN(2) == 0 {
-		out := c.apply(&SetACL{Request: c.request(1), List: rights.List{Rules: []rights.Rule{
-			{Principal: "*", Path: "/", Verbs: rights.Acquire},
-			{Principal: "0", Path: "/", Verbs: rights.Admin},
-			{Principal: "1", Path: "/a", Verbs: rights.Force},
+		out := c.apply(&SetACL{Request: c.request(1), List: authz.List{Rules: []authz.Rule{
+			{Principal: "*", Path: "/", Verbs: authz.Acquire},
+			{Principal: "0", Path: "/", Verbs: authz.Admin},
+			{Principal: "1", Path: "/a", Verbs: authz.Force},
 		}}})
 		require.IsType(t, &Done{}, out.Results[0])
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/api/lockpath"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // deepest returns locks whose paths share one segment, so that a request for all of them stands in 1 + 31*locks queues.
@@ -28,9 +28,9 @@ func BenchmarkDeepest(b *testing.B) {
 	start := func(b *testing.B) *desk {
 		b.Helper()
 		d := newDesk(b, 2, SetRules{Scheme: Detect})
-		d.do(&SetACL{Request: d.header(0), AllowLockout: true, List: rights.List{
-			Rules:  []rights.Rule{{Principal: "o", Path: "/", Verbs: rights.Admin}, {Principal: "bench", Path: "/eve", Verbs: rights.Acquire}},
-			Quotas: []rights.Quota{{Namespace: "/eve", Locks: 1 << 20}},
+		d.do(&SetACL{Request: d.header(0), AllowLockout: true, List: authz.List{
+			Rules:  []authz.Rule{{Principal: "o", Path: "/", Verbs: authz.Admin}, {Principal: "bench", Path: "/eve", Verbs: authz.Acquire}},
+			Quotas: []authz.Quota{{Namespace: "/eve", Locks: 1 << 20}},
 		}})
 		return d
 	}

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"lockstep/api/routes"
+	"lockstep/engine/authz"
 	"lockstep/engine/logtime"
-	"lockstep/engine/rights"
 )
 
 // MaxDrain bounds how long a drain lasts unless its mover repeats it.
@@ -59,8 +59,8 @@ type Draining struct {
 const drainIsOver = "the drain has ended, because the mover was too slow, another one has ended it, " +
 	"or the clusters have changed: move again"
 
-func (*Drain) lock() (string, rights.Verbs)     { return everything, rights.Admin }
-func (*GiveRange) lock() (string, rights.Verbs) { return everything, rights.Admin }
+func (*Drain) lock() (string, authz.Verbs)     { return everything, authz.Admin }
+func (*GiveRange) lock() (string, authz.Verbs) { return everything, authz.Admin }
 
 func (c *Drain) check() string {
 	return firstOf(

@@ -3,8 +3,8 @@ package engine
 import (
 	"time"
 
+	"lockstep/engine/authz"
 	"lockstep/engine/logtime"
-	"lockstep/engine/rights"
 )
 
 // Extend moves the end of the grant with Token to Hold from now, unless it already ends later. Token
@@ -22,7 +22,7 @@ type Extend struct {
 	Hold  time.Duration
 }
 
-func (c *Extend) lock() (string, rights.Verbs) { return c.Path, rights.Acquire }
+func (c *Extend) lock() (string, authz.Verbs) { return c.Path, authz.Acquire }
 
 func (c *Extend) check() string {
 	return firstOf(

@@ -7,7 +7,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/api/routes"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // A cluster of a federation serves only the paths that its table routes to it. tla/Move.tla specifies how the table changes.
@@ -174,7 +174,7 @@ func (e *Engine) checkLeaseRoutes(principal string, request *Acquire) Result {
 		return nil
 	}
 	of := e.RightsOf(principal)
-	if slices.ContainsFunc(request.appendRequested(nil), func(want LockRequest) bool { return !of.May(rights.Acquire, want.Path) }) {
+	if slices.ContainsFunc(request.appendRequested(nil), func(want LockRequest) bool { return !of.May(authz.Acquire, want.Path) }) {
 		return nil // it is refused as forbidden, and learns nothing of the routes
 	}
 	return refusal

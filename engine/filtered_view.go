@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // FilteredView is a View as one principal may see it. What the principal may not read does not exist in it.
@@ -12,7 +12,7 @@ import (
 type FilteredView struct {
 	view      *View
 	principal string
-	of        *rights.Of
+	of        *authz.Of
 }
 
 // For returns the view as a principal may see it.
@@ -27,10 +27,10 @@ func (v *View) Unfiltered() *FilteredView { return &FilteredView{view: v} }
 func (s *FilteredView) Principal() string { return s.principal }
 
 // ReadsAll reports whether the principal may read everything.
-func (s *FilteredView) ReadsAll() bool { return s.of.May(rights.Read, everything) }
+func (s *FilteredView) ReadsAll() bool { return s.of.May(authz.Read, everything) }
 
 // Reads reports whether the principal may read the lock at a path.
-func (s *FilteredView) Reads(path string) bool { return s.of.May(rights.Read, path) }
+func (s *FilteredView) Reads(path string) bool { return s.of.May(authz.Read, path) }
 
 // ReadsAnyBelow reports whether the principal may read any path at or below a prefix.
 func (s *FilteredView) ReadsAnyBelow(prefix string) bool { return len(s.of.Readable(prefix)) > 0 }
@@ -301,7 +301,7 @@ func (s *FilteredView) AllRules() iter.Seq2[string, Rules] {
 
 // ACL returns the access control list and its version. A principal that is not an operator sees the rules
 // and quotas that apply to itself.
-func (s *FilteredView) ACL() (list rights.List, version uint64) {
+func (s *FilteredView) ACL() (list authz.List, version uint64) {
 	list, version = s.view.ACL()
 	if !s.of.Operator() {
 		list = list.Own(s.principal)

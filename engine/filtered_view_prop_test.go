@@ -9,12 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // reads says in the simplest way whether a list lets a principal read a path.
-func reads(l rights.List, principal, path string) bool {
-	return len(l.Rules) == 0 || slices.ContainsFunc(l.Rules, func(r rights.Rule) bool {
+func reads(l authz.List, principal, path string) bool {
+	return len(l.Rules) == 0 || slices.ContainsFunc(l.Rules, func(r authz.Rule) bool {
 		return (r.Principal == "*" || r.Principal == principal) && (r.Path == "/" || strings.HasPrefix(path+"/", r.Path+"/"))
 	})
 }
@@ -26,11 +26,11 @@ func TestProp_FilteredViewHidesWhatIsUnreadable(t *testing.T) {
 		limits.Locks, limits.RequestsPerLock, limits.HoldingsPerSession = 8, 9, 9
 		w := newWorld(limits)
 		w.log(t, 1+pick(t, 60, "entries"), 3)
-		list := rights.List{}
+		list := authz.List{}
 		for _, path := range append([]string{"/", "/a/b/c"}, propPaths...) {
 			for _, principal := range []string{"*", "p", "q"} {
 				if pick(t, 8, "rule") == 0 {
-					list.Rules = append(list.Rules, rights.Rule{Principal: principal, Path: path, Verbs: rights.Verbs(1 << pick(t, 5, "verb"))})
+					list.Rules = append(list.Rules, authz.Rule{Principal: principal, Path: path, Verbs: authz.Verbs(1 << pick(t, 5, "verb"))})
 				}
 			}
 		}
@@ -43,7 +43,7 @@ func TestProp_FilteredViewHidesWhatIsUnreadable(t *testing.T) {
 	})
 }
 
-func compareFilteredView(t *rapid.T, view *View, list rights.List, principal string) {
+func compareFilteredView(t *rapid.T, view *View, list authz.List, principal string) {
 	filtered := view.For(principal)
 	may := func(path string) bool { return reads(list, principal, path) }
 	var locks []LockInfo

@@ -1,9 +1,9 @@
 package engine
 
 import (
+	"lockstep/engine/authz"
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
-	"lockstep/engine/rights"
 )
 
 // DryRun returns the answer to a valid command that would change no key now, or says that the command needs the log.
@@ -61,11 +61,11 @@ func (e *Engine) validateKeys(u *user, c *ChangeKeys) Result {
 func (e *Engine) hidesKeys(u *user, c *ChangeKeys) Result {
 	e.refreshRights(u)
 	for i := range c.Keys {
-		if k := &c.Keys[i]; !u.rights.May(rights.Read, k.Path) {
+		if k := &c.Keys[i]; !u.rights.May(authz.Read, k.Path) {
 			if k.Action == KeyPut {
-				return e.lacksAt(rights.Acquire, k.Path)
+				return e.lacksAt(authz.Acquire, k.Path)
 			}
-			return e.lacksAt(rights.Read, k.Path)
+			return e.lacksAt(authz.Read, k.Path)
 		}
 	}
 	return nil
@@ -74,12 +74,12 @@ func (e *Engine) hidesKeys(u *user, c *ChangeKeys) Result {
 // checkKeyAction refuses the action for a key that is as expected, or returns nil. s is nil if the key does not exist.
 func (e *Engine) checkKeyAction(u *user, s *session, k *KeyChange) Result {
 	switch {
-	case k.Action != KeyDelete && !u.rights.May(rights.Acquire, k.Path):
-		return e.lacksAt(rights.Acquire, k.Path)
+	case k.Action != KeyDelete && !u.rights.May(authz.Acquire, k.Path):
+		return e.lacksAt(authz.Acquire, k.Path)
 	case s == nil:
 		return nil
-	case s.user != u && !u.rights.May(rights.Force, k.Path): // every reader knows the value, so that proves nothing
-		return e.lacksAt(rights.Force, k.Path)
+	case s.user != u && !u.rights.May(authz.Force, k.Path): // every reader knows the value, so that proves nothing
+		return e.lacksAt(authz.Force, k.Path)
 	case k.Action == KeyDelete, k.Action == KeyHold && k.Hold != 0 && (k.Until == 0 || logtime.Add(e.time, k.Hold) <= k.Until):
 		return nil // the key does not last longer
 	case k.Action == KeyPut && e.inTheWay(k.Path, false /* grants */): // a waiter is next

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // keysOf returns the nth command for keys. No lease of leaseOf has its secret.
@@ -100,21 +100,21 @@ func (tr *trial) changed(r Result) {
 
 // Each limit has room for one key less than the command wants. The command also deletes a key, which must stay.
 func TestKeysBeyondALimitChangeNothing(t *testing.T) {
-	rules := []rights.Rule{{Principal: "ops", Path: "/", Verbs: rights.Admin}, {Principal: "p", Path: "/", Verbs: rights.Acquire}}
+	rules := []authz.Rule{{Principal: "ops", Path: "/", Verbs: authz.Admin}, {Principal: "p", Path: "/", Verbs: authz.Acquire}}
 	for limit, c := range map[string]struct {
 		limits func(*Limits)
-		list   rights.List
+		list   authz.List
 		// bytes is the size of each value, and fit the number of keys for which there is room.
 		bytes, fit int
 	}{
 		limitLocks:                   {limits: func(l *Limits) { l.Locks = 5 }, fit: 2},
 		limitHoldings:                {limits: func(l *Limits) { l.HoldingsPerSession = 2 }, fit: 2},
 		limitMemory:                  {limits: func(l *Limits) { l.Locks = 32 }, bytes: MaxValueBytes, fit: 3},
-		limitMemory + ofOnePrincipal: {limits: func(l *Limits) { l.Locks = 32 }, list: rights.List{Rules: rules}, bytes: MaxValueBytes, fit: 2},
-		limitLocks + ofOnePrincipal:  {limits: func(l *Limits) { l.Locks = 5 }, list: rights.List{Rules: rules}, fit: 1},
-		"3 locks in use in /k":       {list: rights.List{Quotas: []rights.Quota{{Namespace: "/k", Locks: 3}}}, fit: 2},
+		limitMemory + ofOnePrincipal: {limits: func(l *Limits) { l.Locks = 32 }, list: authz.List{Rules: rules}, bytes: MaxValueBytes, fit: 2},
+		limitLocks + ofOnePrincipal:  {limits: func(l *Limits) { l.Locks = 5 }, list: authz.List{Rules: rules}, fit: 1},
+		"3 locks in use in /k":       {list: authz.List{Quotas: []authz.Quota{{Namespace: "/k", Locks: 3}}}, fit: 2},
 
-		"3 locks held or waited for by this principal": {list: rights.List{Quotas: []rights.Quota{{Principal: "p", Locks: 3}}}, fit: 2},
+		"3 locks held or waited for by this principal": {list: authz.List{Quotas: []authz.Quota{{Principal: "p", Locks: 3}}}, fit: 2},
 	} {
 		t.Run(limit, func(t *testing.T) {
 			tr := newTrial(t, c.limits)

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"lockstep/engine/authz"
 	"lockstep/engine/fingerprint"
 	"lockstep/engine/logtime"
-	"lockstep/engine/rights"
 	"lockstep/internal/probe"
 )
 
@@ -177,8 +177,8 @@ func (e *Engine) checkLeaseValue(s *session, c *AcquireLease) Result {
 		return nil
 	}
 	switch l, _ := e.findLock(c.Path); {
-	case c.Data != "" && !e.rightsOf(s).May(rights.Value, c.Path):
-		return e.lacksAt(rights.Value, c.Path)
+	case c.Data != "" && !e.rightsOf(s).May(authz.Value, c.Path):
+		return e.lacksAt(authz.Value, c.Path)
 	case c.Checked && c.Version != l.version():
 		return e.refuse(ReasonVersion)
 	case c.Data != "":

@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"time"
 
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // ExtendLease moves the end of a lease to Hold from now, unless it already ends later. As with Extend, whatever a caller has
@@ -148,15 +148,15 @@ func (e *Engine) forbidsLease(principal string, s *session) Result {
 		of = e.RightsOf(principal)
 	}
 	for _, path := range s.own.grants.All() {
-		may = may && of.May(rights.Acquire, path)
+		may = may && of.May(authz.Acquire, path)
 	}
 	for _, w := range s.own.waits.All() {
 		for i := range w.requested {
-			may = may && of.May(rights.Acquire, w.requested[i].Path)
+			may = may && of.May(authz.Acquire, w.requested[i].Path)
 		}
 	}
 	if may {
 		return nil
 	}
-	return e.refuseWith(ReasonForbidden, Cause{Permission: rights.Acquire})
+	return e.refuseWith(ReasonForbidden, Cause{Permission: authz.Acquire})
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/api/lockpath"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 func hashOf(n int) [32]byte { return [32]byte{byte(n), byte(n >> 8), byte(n >> 16), 31: 1} }
@@ -103,7 +103,7 @@ func refusedOrSound(t *testing.T, whole *Engine, commands func(*Engine) []Comman
 // Anybody can make such a receipt, and no node could start from a snapshot in which it is miscounted.
 func TestLongestReceiptIsRestored(t *testing.T) {
 	tr := newTrial(t, nil)
-	tr.fine(tr.do(&SetACL{Request: tr.request(1), List: rights.List{Rules: []rights.Rule{{Principal: "p", Path: "/", Verbs: rights.Admin}}}}))
+	tr.fine(tr.do(&SetACL{Request: tr.request(1), List: authz.List{Rules: []authz.Rule{{Principal: "p", Path: "/", Verbs: authz.Admin}}}}))
 	c := leaseOf(0, "/"+strings.Repeat("x", lockpath.MaxBytes-1))
 	c.Principal = "stranger"
 	require.Equal(t, ReasonForbidden, tr.do(c).(*Refused).Reason)

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/authz"
 	"lockstep/engine/mode"
-	"lockstep/engine/rights"
 )
 
 // MaxNeighbors is how many locks below a lock Neighbors examines. Most of them may have only a value.
@@ -101,7 +101,7 @@ func (s *FilteredView) GrantDetails(path string, token Token) (d GrantDetails) {
 	}
 	creator, left := s.view.left.Get(Leftover{path, LeftoverGrant, token})
 	d.LockDelay = g.terms().delay
-	d.MayRevoke = s.of.May(rights.Force, path) || left && creator == s.principal
+	d.MayRevoke = s.of.May(authz.Force, path) || left && creator == s.principal
 	holder, lives := s.view.sessions.Get(g.session)
 	if !lives {
 		return d

@@ -6,13 +6,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // Each command goes through its bytes, and is repeated at an engine that has come from a snapshot.
 func TestPasswordsChangeOnlyWhenTheyAreNamed(t *testing.T) {
 	e, sequence := governed(t), uint64(20)
-	change := func(changes ...rights.Password) Result {
+	change := func(changes ...authz.Password) Result {
 		list, version := e.ACL()
 		list.Passwords = changes
 		sequence++
@@ -27,20 +27,20 @@ func TestPasswordsChangeOnlyWhenTheyAreNamed(t *testing.T) {
 		require.Equal(t, first, e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: batch}).Results[0])
 		return first
 	}
-	a := rights.Password{ID: "aaaaaaaaaaaa", Hash: [32]byte{1}, Principal: "t", Note: "n", Issued: 5, Expires: 9, Networks: []string{"::/0"}}
-	b := rights.Password{ID: "bbbbbbbbbbbb", Hash: [32]byte{2}, Principal: "t"}
+	a := authz.Password{ID: "aaaaaaaaaaaa", Hash: [32]byte{1}, Principal: "t", Note: "n", Issued: 5, Expires: 9, Networks: []string{"::/0"}}
+	b := authz.Password{ID: "bbbbbbbbbbbb", Hash: [32]byte{2}, Principal: "t"}
 	change(b)
 	change(a)
 	require.IsType(t, new(Done), change())
-	require.Equal(t, []rights.Password{a, b}, e.acl.Passwords)
+	require.Equal(t, []authz.Password{a, b}, e.acl.Passwords)
 	own, _ := e.View().For("t").ACL()
 	require.Empty(t, own.Passwords)
 	require.Contains(t, change(b).(*Refused).Detail, "already")
 
 	earlier, limited := e.acl.Passwords, a
 	limited.Expires, limited.Networks = 7, nil
-	change(rights.Password{ID: a.ID, Expires: 7}, rights.Password{ID: b.ID, Revoke: true})
-	require.Contains(t, change(rights.Password{ID: b.ID}).(*Refused).Detail, "there is no password")
-	require.Equal(t, []rights.Password{limited}, e.acl.Passwords)
-	require.Equal(t, []rights.Password{a, b}, earlier, "others may still read the earlier list")
+	change(authz.Password{ID: a.ID, Expires: 7}, authz.Password{ID: b.ID, Revoke: true})
+	require.Contains(t, change(authz.Password{ID: b.ID}).(*Refused).Detail, "there is no password")
+	require.Equal(t, []authz.Password{limited}, e.acl.Passwords)
+	require.Equal(t, []authz.Password{a, b}, earlier, "others may still read the earlier list")
 }

@@ -1,8 +1,8 @@
 package engine
 
 import (
+	"lockstep/engine/authz"
 	"lockstep/engine/fingerprint"
-	"lockstep/engine/rights"
 )
 
 // receipt is the refusal that an AcquireLease gets because its secret was used recently. Without it, a late copy of a request would
@@ -14,7 +14,7 @@ type receipt struct {
 	// whole Cause would not fit memoryOfReceipt.
 	reason      Reason
 	endReason   EndReason
-	permission  rights.Verbs
+	permission  authz.Verbs
 	quota       uint32
 	limit, path string
 	// at is when it was made for the secret with this hash.

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/engine/authz"
 	"lockstep/engine/queue"
-	"lockstep/engine/rights"
 )
 
 // refusals contains the combinations that the engine refuses, each with the commands that lead to
@@ -125,7 +125,7 @@ var refusals = []struct {
 	{"to lose its own right to change rights, by mistake", "acl a b:/:admin", nil, ReasonLockout},
 	{"to turn rights off, by mistake", "acl a a:/:admin; acl a", nil, ReasonLockout},
 	{"to revoke its own certificate, by mistake", "", func(r Request) Command {
-		return &SetACL{Request: r, List: rights.List{Revoked: []rights.Revoked{{Principal: "a", Before: 1}}}}
+		return &SetACL{Request: r, List: authz.List{Revoked: []authz.Revoked{{Principal: "a", Before: 1}}}}
 	}, ReasonLockout},
 	{"to change rights that somebody else has changed meanwhile", "acl a a:/:admin; acl a a:/:admin version=0", nil, ReasonVersion},
 	{"two rules for one principal at one path", "acl a a:/:admin a:/:read", nil, ReasonInvalid},

@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // Result is the answer to one command: one of the structs that are marked as answers; the set is closed. A refusal is a
@@ -141,7 +141,7 @@ type Cause struct {
 	// caller may not be allowed to see.
 	Path string
 	// Permission is the missing permission, with ReasonForbidden.
-	Permission rights.Verbs
+	Permission authz.Verbs
 	// EndReason is why the lease ended, with ReasonLeaseEnded.
 	EndReason EndReason
 	// Unconfirmed is set with ReasonMoving if the cluster's route table is not confirmed.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // words contains the arguments of a directive: positional names in order, and options by name.
@@ -87,9 +87,9 @@ func (s *scenario) acl(w words) Command {
 		if len(parts) == 3 && parts[1] == "quota" {
 			c.List.Quotas = append(c.List.Quotas, quota(s.t, parts[0], parts[2]))
 		} else if len(parts) == 3 {
-			verbs, found := byName[rights.Verbs](parts[2])
+			verbs, found := byName[authz.Verbs](parts[2])
 			require.True(s.t, found, parts[2])
-			c.List.Rules = append(c.List.Rules, rights.Rule{Principal: parts[0], Path: parts[1], Verbs: verbs})
+			c.List.Rules = append(c.List.Rules, authz.Rule{Principal: parts[0], Path: parts[1], Verbs: verbs})
 		}
 	}
 	c.List.Sort()
@@ -97,14 +97,14 @@ func (s *scenario) acl(w words) Command {
 }
 
 // quota parses bounds such as locks-2,waiters-1. The bound of priorities is called below.
-func quota(t *testing.T, principal, bounds string) rights.Quota {
+func quota(t *testing.T, principal, bounds string) authz.Quota {
 	t.Helper()
 	w := parse(t, strings.NewReplacer(",", " ", "-", "=").Replace(bounds))
 	bound := func(name string) uint32 { return uint32(w.number(name, 0)) }
 	if strings.HasPrefix(principal, "/") {
-		return rights.Quota{Namespace: principal, Locks: bound("locks")}
+		return authz.Quota{Namespace: principal, Locks: bound("locks")}
 	}
-	return rights.Quota{
+	return authz.Quota{
 		Principal: principal, Sessions: bound("sessions"), Locks: bound("locks"), Waiters: bound("waiters"),
 		Watches: bound("watches"), Requests: bound("requests"), PriorityBelow: bound("below"),
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"lockstep/api/routes"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // RequireRoutes gives an empty, unconfirmed table to a cluster that has none. It follows BecomeLeader if the leader is configured
@@ -58,10 +58,10 @@ type Spread struct {
 // keysNamespace has the keys of the Redis port.
 const keysNamespace = "/redis"
 
-func (*InitRoutes) lock() (string, rights.Verbs)  { return everything, rights.Admin }
-func (*SetClusters) lock() (string, rights.Verbs) { return everything, rights.Admin }
-func (*SetRoutes) lock() (string, rights.Verbs)   { return everything, rights.Admin }
-func (*Spread) lock() (string, rights.Verbs)      { return everything, rights.Admin }
+func (*InitRoutes) lock() (string, authz.Verbs)  { return everything, authz.Admin }
+func (*SetClusters) lock() (string, authz.Verbs) { return everything, authz.Admin }
+func (*SetRoutes) lock() (string, authz.Verbs)   { return everything, authz.Admin }
+func (*Spread) lock() (string, authz.Verbs)      { return everything, authz.Admin }
 
 func textOf(err error) string {
 	if err == nil {

@@ -2,7 +2,7 @@ package engine
 
 import (
 	"lockstep/api/lockpath"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // Principals share the cluster's limited resources: sessions, locks, memory, bytes of values, and rules. All that a
@@ -21,7 +21,7 @@ const (
 
 // exceeded refuses what would exceed a limit, or the share that one principal may have of it, and otherwise returns
 // nil. used and own are what all principals and this one would use. Shares do not apply to operators, or while there are no access rules.
-func (e *Engine) exceeded(of *rights.Of, name string, limit uint64, used, own int) Result {
+func (e *Engine) exceeded(of *authz.Of, name string, limit uint64, used, own int) Result {
 	if !of.Operator() {
 		limit -= limit / reserved
 	}

@@ -9,18 +9,18 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // shared returns an engine with an operator and teams, which have everything at their namespaces.
 func shared(t *testing.T) *trial {
 	t.Helper()
 	tr := newTrial(t, func(l *Limits) { l.Locks, l.ValueBytes, l.Sessions = 256, 4096, 4096 })
-	tr.fine(tr.do(&SetACL{Request: tr.request(1), List: rights.List{Rules: []rights.Rule{
-		{Principal: "p", Path: "/", Verbs: rights.Admin},
-		{Principal: "a", Path: "/a", Verbs: rights.Admin},
-		{Principal: "b", Path: "/b", Verbs: rights.Admin},
-		{Principal: "c*", Path: "/c", Verbs: rights.Admin},
+	tr.fine(tr.do(&SetACL{Request: tr.request(1), List: authz.List{Rules: []authz.Rule{
+		{Principal: "p", Path: "/", Verbs: authz.Admin},
+		{Principal: "a", Path: "/a", Verbs: authz.Admin},
+		{Principal: "b", Path: "/b", Verbs: authz.Admin},
+		{Principal: "c*", Path: "/c", Verbs: authz.Admin},
 	}}}))
 	return tr
 }

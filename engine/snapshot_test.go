@@ -19,8 +19,8 @@ import (
 	"pgregory.net/rapid"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/authz"
 	"lockstep/engine/fingerprint"
-	"lockstep/engine/rights"
 )
 
 // lived returns an engine with a bit of everything in its state.
@@ -74,10 +74,10 @@ func lived(t require.TestingT) *Engine {
 // governed returns such an engine with an access control list.
 func governed(t require.TestingT) *Engine {
 	e := lived(t)
-	list := rights.List{
-		Rules:   []rights.Rule{{Principal: "p", Path: "/", Verbs: rights.Admin}, {Principal: "t*", Path: "/t", Verbs: rights.Value}},
-		Quotas:  []rights.Quota{{Principal: "*", Sessions: 100, Requests: 5}},
-		Revoked: []rights.Revoked{{Principal: "t", Before: 1 << 30}},
+	list := authz.List{
+		Rules:   []authz.Rule{{Principal: "p", Path: "/", Verbs: authz.Admin}, {Principal: "t*", Path: "/t", Verbs: authz.Value}},
+		Quotas:  []authz.Quota{{Principal: "*", Sessions: 100, Requests: 5}},
+		Revoked: []authz.Revoked{{Principal: "t", Before: 1 << 30}},
 	}
 	out := e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: e.Time(), Commands: []Command{
 		&SetACL{Request: Request{Session: 3, Sequence: 20}, List: list},

@@ -1,6 +1,6 @@
 package engine
 
-import "lockstep/engine/rights"
+import "lockstep/engine/authz"
 
 // Usage is what a principal uses, with what it has left behind.
 type Usage struct {
@@ -25,8 +25,8 @@ type user struct {
 	// unclaimed counts its leases that wait or are not claimed yet.
 	unclaimed, receipts uint32
 	// rights and quota are those of the access control list with this version.
-	rights  *rights.Of
-	quota   rights.Quota
+	rights  *authz.Of
+	quota   authz.Quota
 	version uint64
 }
 
@@ -74,7 +74,7 @@ func (e *Engine) refreshRights(u *user) {
 }
 
 // rightsOf returns the rights of a session's principal.
-func (e *Engine) rightsOf(s *session) *rights.Of {
+func (e *Engine) rightsOf(s *session) *authz.Of {
 	if e.acl == nil {
 		return nil
 	}

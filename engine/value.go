@@ -2,9 +2,9 @@ package engine
 
 import (
 	"lockstep/api/lockpath"
+	"lockstep/engine/authz"
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
-	"lockstep/engine/rights"
 	"lockstep/internal/probe"
 )
 
@@ -108,8 +108,8 @@ func (e *Engine) setValue(s *session, c *SetValue) Result {
 	if refusal := e.mayWrite(c.Path, c.Token); refusal != nil {
 		return refusal
 	}
-	if e.speaksForAnother(s, l, c) && !e.rightsOf(s).May(rights.Force, c.Path) {
-		return e.lacksAt(rights.Force, c.Path)
+	if e.speaksForAnother(s, l, c) && !e.rightsOf(s).May(authz.Force, c.Path) {
+		return e.lacksAt(authz.Force, c.Path)
 	}
 	if c.Checked && c.Version != l.version() {
 		probe.Reached(probe.EngineRefusedAnOldVersion)

@@ -12,8 +12,8 @@ import (
 	"pgregory.net/rapid"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/authz"
 	"lockstep/engine/mode"
-	"lockstep/engine/rights"
 )
 
 func waitGraphOf(v *FilteredView, prefix string, pollers ...Poller) WaitGraph {
@@ -210,7 +210,7 @@ func TestProp_WaitGraphHasEachVisibleWaiterAndNothingHidden(t *testing.T) {
 			view := wholeView(w.known)
 			requireTrueTrees(t, view, waitGraphOf(view, "/"))
 			for _, path := range propPaths {
-				list := rights.List{Rules: []rights.Rule{{Principal: "*", Path: path, Verbs: rights.Read}}}
+				list := authz.List{Rules: []authz.Rule{{Principal: "*", Path: path, Verbs: authz.Read}}}
 				view.of = list.Of("reader")
 				requireTrueTrees(t, view, waitGraphOf(view, "/"))
 			}

@@ -5,23 +5,23 @@ import (
 
 	"pgregory.net/rapid"
 
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // aclOne changes the access control list. Most lists leave everything allowed, because little happens
 // under the others.
 func (w *world) aclOne(t *rapid.T) Command {
-	all, some := rights.Rule{Principal: "*", Path: "/", Verbs: rights.Admin}, rights.Rule{Principal: "p", Path: "/a", Verbs: rights.Acquire}
-	lists := [][]rights.Rule{{all}, {all}, nil, {{Principal: "q", Path: "/", Verbs: rights.Admin}, some}, {some}}
+	all, some := authz.Rule{Principal: "*", Path: "/", Verbs: authz.Admin}, authz.Rule{Principal: "p", Path: "/a", Verbs: authz.Acquire}
+	lists := [][]authz.Rule{{all}, {all}, nil, {{Principal: "q", Path: "/", Verbs: authz.Admin}, some}, {some}}
 	_, version := w.known.ACL()
 	c := &SetACL{Request: w.header(t), Version: version, AllowLockout: pick(t, 4, "sure") > 0}
 	c.List.Rules = lists[pick(t, len(lists), "list")]
 	if pick(t, 3, "quota") == 0 {
-		c.List.Quotas = []rights.Quota{{
+		c.List.Quotas = []authz.Quota{{
 			Principal: "p", Sessions: uint32(pick(t, 4, "sessions")), Locks: 1 + uint32(pick(t, 4, "locks")), Waiters: uint32(pick(t, 3, "waiters")),
 		}}
 		if pick(t, 2, "namespace") == 0 {
-			c.List.Quotas = []rights.Quota{{Namespace: oneOf(t, []string{"/", "/a"}, "of"), Locks: 1 + uint32(pick(t, 4, "in use"))}}
+			c.List.Quotas = []authz.Quota{{Namespace: oneOf(t, []string{"/", "/a"}, "of"), Locks: 1 + uint32(pick(t, 4, "in use"))}}
 		}
 	}
 	for _, s := range w.sessions() {

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/api/lockpath"
+	"lockstep/engine/authz"
 	"lockstep/engine/cow"
 	"lockstep/engine/mode"
-	"lockstep/engine/rights"
 )
 
 // loaded is a state with n similar requests or grants, and with the lock and the grant
@@ -313,7 +313,7 @@ var worstReads = map[string]func(c *loaded){
 	},
 	"old's grants": func(c *loaded) { c.e.SessionGrants(worstOld + 1) },
 	"sessions that a stranger sees": func(c *loaded) {
-		list := rights.List{Rules: []rights.Rule{{Principal: "stranger", Path: "/elsewhere", Verbs: rights.Read}}}
+		list := authz.List{Rules: []authz.Rule{{Principal: "stranger", Path: "/elsewhere", Verbs: authz.Read}}}
 		filtered := FilteredView{view: c.e.View(), principal: "stranger", of: list.Of("stranger")}
 		require.Empty(c.tb, slices.Collect(filtered.Sessions(0)))
 	},

@@ -3,7 +3,7 @@ package engine
 import (
 	"slices"
 
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/internal/probe"
 )
 
@@ -94,7 +94,7 @@ func (e *Engine) prevails(elder, younger SessionID, path string) bool {
 		return false // the grant was left behind: without an owner, it is in no deadlock
 	}
 	other, _ := e.sessions.Get(younger)
-	return s.client.Principal == other.client.Principal || e.rightsOf(s).May(rights.Force, path)
+	return s.client.Principal == other.client.Principal || e.rightsOf(s).May(authz.Force, path)
 }
 
 // lacks reports whether the lock would have too few permits for a request after all pending

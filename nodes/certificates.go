@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/serve"
 	"lockstep/transport"
@@ -31,7 +31,7 @@ func (n *Node) outsider(peer transport.Peer, why string) {
 }
 
 // WouldCutOff implements serve.Operators. Members that do not answer have nothing to lose now.
-func (n *Node) WouldCutOff(ctx context.Context, list *rights.List) string {
+func (n *Node) WouldCutOff(ctx context.Context, list *authz.List) string {
 	concerned := false
 	for _, r := range list.Revoked {
 		concerned = concerned || r.OfNode() || r.Principal == ""

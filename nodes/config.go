@@ -10,13 +10,13 @@ import (
 
 	"lockstep/api/routes"
 	"lockstep/engine"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/detector"
 	"lockstep/nodes/group/propose"
 	"lockstep/nodes/group/quorum"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/watch"
 	"lockstep/nodes/peers"
-	"lockstep/nodes/share"
 )
 
 // Config configures a Node. Start from DefaultConfig.
@@ -62,7 +62,7 @@ type Config struct {
 	Operators []string
 
 	// Shares bounds the connections of each principal's clients to the node, and what else they may use.
-	Shares share.Limits
+	Shares fairshare.Limits
 	// StopTimeout bounds a clean stop, including the transfer of leadership.
 	StopTimeout time.Duration
 }
@@ -74,7 +74,7 @@ func DefaultConfig() Config {
 		Batches: propose.DefaultConfig(), Rounds: quorum.DefaultConfig(), Watches: watch.DefaultConfig(),
 		Operators:   []string{"*"},
 		FirstToken:  1,
-		Shares:      share.DefaultLimits(),
+		Shares:      fairshare.DefaultLimits(),
 		StopTimeout: 10 * time.Second,
 		FormAfter:   3 * time.Second,
 	}

@@ -18,12 +18,12 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/nodes"
 	"lockstep/nodes/audit"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/nodestest"
 	"lockstep/nodes/serve"
-	"lockstep/nodes/share"
 	"lockstep/transport"
 )
 
@@ -84,7 +84,7 @@ func (h handled) open() (session uint64) {
 	return opened.GetSession()
 }
 
-func used(c *nodestest.Cluster, node string, k share.Kind) int64 {
+func used(c *nodestest.Cluster, node string, k fairshare.Kind) int64 {
 	return c.Node(node).Stats().Peers.Used[k].Used
 }
 
@@ -154,7 +154,7 @@ func TestWatchWithoutAStreamIsChecked(t *testing.T) {
 		require.NoError(t, watch("/victim", note))
 		assert.Equal(t, lockstepv1.WatchEnded_REASON_FORBIDDEN, ended)
 
-		set := aclFrame(ops, 1, allow("ops", "/", rights.Admin), allow(hush, "/", rights.Acquire), allow("stranger", "/mine", rights.Read))
+		set := aclFrame(ops, 1, allow("ops", "/", authz.Admin), allow(hush, "/", authz.Acquire), allow("stranger", "/mine", authz.Read))
 		set.GetSetAcl().Acl.Quotas = []*lockstepv1.Quota{{Principal: "stranger", Watches: 1}}
 		require.NotNil(t, ops.ops.Must(set).GetDone())
 		sleep(c, time.Second)
@@ -261,12 +261,12 @@ func TestCallerWithoutAStreamLearnsOfItsGrant(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		holder.release(grant)
 		synctest.Wait()
-		assert.Positive(t, used(c, node, share.Answers), "unread events are charged")
+		assert.Positive(t, used(c, node, fairshare.Answers), "unread events are charged")
 		events, err := h.Next(t.Context())
 		require.NoError(t, err)
 		assert.Equal(t, lockstepv1.EventKind_EVENT_KIND_GRANTED, events.GetSessionEvents().GetEvents()[0].GetKind())
 		assert.Equal(t, queued.GetWaiter(), events.GetSessionEvents().GetEvents()[0].GetWaiter())
-		assert.Zero(t, used(c, node, share.Answers))
+		assert.Zero(t, used(c, node, fairshare.Answers))
 	})
 }
 
@@ -314,7 +314,7 @@ func TestHandleAnswersManyGoroutinesAndLeavesNothing(t *testing.T) {
 		assert.Equal(t, node, stale.GetLockList().GetInfo().GetNode())
 		h.Close()
 		sleep(c, time.Second)
-		for _, k := range share.Kinds() {
+		for _, k := range fairshare.Kinds() {
 			assert.Zero(t, used(c, node, k), k)
 			assert.Zero(t, used(c, c.Leader(), k), k)
 		}
@@ -322,7 +322,7 @@ func TestHandleAnswersManyGoroutinesAndLeavesNothing(t *testing.T) {
 }
 
 func TestCallersAreBoundedAndRevokedLikeConnections(t *testing.T) {
-	few := nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.Shares[share.Connections] = 2 }}
+	few := nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.Shares[fairshare.Connections] = 2 }}
 	atLeaderAndFollower(t, few, func(t *testing.T, c *nodestest.Cluster, node string) {
 		refused := func(peer transport.Peer) lockstepv1.Code {
 			_, err := c.Node(node).Admit(peer)
@@ -360,11 +360,11 @@ func TestWaitingReadsAreChargedTheirBytes(t *testing.T) {
 			_, err := g.ops.Send(request)
 			require.NoError(t, err)
 		}
-		c.Await("the reads wait", func() bool { return used(c, leader, share.Reads) >= reads/2 })
+		c.Await("the reads wait", func() bool { return used(c, leader, fairshare.Reads) >= reads/2 })
 		synctest.Wait()
-		assert.Greater(t, used(c, leader, share.Frames), used(c, leader, share.Reads)*padding)
-		c.Await("the reads are answered", func() bool { return used(c, leader, share.Reads) == 0 })
-		assert.Less(t, used(c, leader, share.Frames), int64(reads/2*padding))
+		assert.Greater(t, used(c, leader, fairshare.Frames), used(c, leader, fairshare.Reads)*padding)
+		c.Await("the reads are answered", func() bool { return used(c, leader, fairshare.Reads) == 0 })
+		assert.Less(t, used(c, leader, fairshare.Frames), int64(reads/2*padding))
 	})
 }
 
@@ -426,7 +426,7 @@ func TestFollowerThatLagsGivesNoBackupForARevokedCertificate(t *testing.T) {
 		thief, err := c.Node(follower).Admit(transport.Peer{Principal: "ops", Serial: "ab"})
 		require.NoError(t, err)
 		c.Net().SetLatency(c.Leader(), follower, 50*time.Millisecond)
-		revocation := aclFrame(ops, 1, allow("ops", "/", rights.Admin))
+		revocation := aclFrame(ops, 1, allow("ops", "/", authz.Admin))
 		revocation.GetSetAcl().Acl.Revoked = []*lockstepv1.RevokedCertificate{{Serial: "ab"}}
 		require.NotNil(t, ops.ops.Must(revocation).GetDone())
 		var file strings.Builder

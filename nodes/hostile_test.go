@@ -15,11 +15,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/nodes"
 	"lockstep/nodes/audit"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/nodestest"
-	"lockstep/nodes/share"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
@@ -68,7 +68,7 @@ func together(g *guest, times int, f *lockstepv1.ClientFrame) (refused *lockstep
 
 var greeds = map[string]greed{
 	"connections": {
-		func(cfg *nodes.Config) { cfg.Shares[share.Connections] = 20 }, 20, "limit of connections on this node",
+		func(cfg *nodes.Config) { cfg.Shares[fairshare.Connections] = 20 }, 20, "limit of connections on this node",
 		func(g *guest, _ int) *lockstepv1.Problem {
 			conn, err := g.network.Dial(g.t.Context(), g.c.Address(g.c.Leader()))
 			if err == nil {
@@ -84,23 +84,23 @@ var greeds = map[string]greed{
 		},
 	},
 	"streams": {
-		func(cfg *nodes.Config) { cfg.Shares[share.Streams] = 20 }, 20, "limit of streams on this node",
+		func(cfg *nodes.Config) { cfg.Shares[fairshare.Streams] = 20 }, 20, "limit of streams on this node",
 		func(g *guest, _ int) *lockstepv1.Problem { return welcomed(g, g.conn) },
 	},
 	"relays of a follower": {
-		func(cfg *nodes.Config) { cfg.Shares[share.Relays] = 20 }, 20, "limit of streams relayed to the leader on this node",
+		func(cfg *nodes.Config) { cfg.Shares[fairshare.Relays] = 20 }, 20, "limit of streams relayed to the leader on this node",
 		func(g *guest, _ int) *lockstepv1.Problem {
 			return g.refusal(g.c.Followers()[0], listLocks(nil, "/", "", 0))
 		},
 	},
 	"sessions bound on connections": {
-		func(cfg *nodes.Config) { cfg.Shares[share.Bindings] = 20 }, 20, "limit of sessions bound on connections on this node",
+		func(cfg *nodes.Config) { cfg.Shares[fairshare.Bindings] = 20 }, 20, "limit of sessions bound on connections on this node",
 		func(g *guest, _ int) *lockstepv1.Problem {
 			return nodestest.NewCaller(g.t, g.c.Connect(g.network, g.c.Leader())).Must(g.binding()).GetProblem()
 		},
 	},
 	"requests that never end": {
-		func(cfg *nodes.Config) { cfg.Shares[share.Frames] = 1 << 20 }, 4, "limit of bytes of unfinished requests on this node",
+		func(cfg *nodes.Config) { cfg.Shares[fairshare.Frames] = 1 << 20 }, 4, "limit of bytes of unfinished requests on this node",
 		func(g *guest, _ int) *lockstepv1.Problem {
 			stream, frames := nodestest.OpenStream(g.t, g.conn, transport.PurposeOps)
 			require.NoError(g.t, transport.ReadMessage(frames, new(lockstepv1.Welcome)))
@@ -115,11 +115,11 @@ var greeds = map[string]greed{
 		},
 	},
 	"reads": {
-		func(cfg *nodes.Config) { cfg.Shares[share.Reads] = 20 }, 1, "limit of reads in progress on this node",
+		func(cfg *nodes.Config) { cfg.Shares[fairshare.Reads] = 20 }, 1, "limit of reads in progress on this node",
 		func(g *guest, _ int) *lockstepv1.Problem { return together(g, 21, listLocks(nil, "/", "", 0)) },
 	},
 	"searches of the audit logs": {
-		func(cfg *nodes.Config) { cfg.Shares[share.Searches] = 2 }, 1, "limit of searches of the audit log in progress on this node",
+		func(cfg *nodes.Config) { cfg.Shares[fairshare.Searches] = 2 }, 1, "limit of searches of the audit log in progress on this node",
 		func(g *guest, _ int) *lockstepv1.Problem {
 			return together(g, 3,
 				&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/mine"}}})
@@ -156,7 +156,7 @@ func TestHostileClientLeavesRoomForOthers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, nodestest.Config{Latency: time.Millisecond, Tune: row.tune}, func(t *testing.T, c *nodestest.Cluster) {
 				ops := newGuest(t, c, "ops", c.Leader())
-				done := ops.ops.Must(aclFrame(ops, 0, allow("ops", "/", rights.Admin), allow("*", "/mine", rights.Acquire)))
+				done := ops.ops.Must(aclFrame(ops, 0, allow("ops", "/", authz.Admin), allow("*", "/mine", authz.Acquire)))
 				require.NotNil(t, done.GetDone(), "%v", done)
 				hostile, other := newGuest(t, c, "hostile", c.Leader()), newGuest(t, c, "other", c.Leader())
 
@@ -217,7 +217,7 @@ func TestSearchesOfClientsThatDoNotWaitAreBounded(t *testing.T) {
 			sleep(c, 10*time.Millisecond)
 			caller.Stream.Reset()
 		}
-		assert.LessOrEqual(t, log.count(0), len(c.Names())*int(share.DefaultLimits()[share.Searches]))
+		assert.LessOrEqual(t, log.count(0), len(c.Names())*int(fairshare.DefaultLimits()[fairshare.Searches]))
 		sleep(c, 5*time.Second)
 		assert.Nil(t, g.ops.Must(&lockstepv1.ClientFrame{
 			Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/mine"}},
@@ -261,7 +261,7 @@ func TestHostileClientDoesNotDelayOthers(t *testing.T) {
 	tune := func(cfg *nodes.Config) { cfg.Batches.BatchCommands = 16 }
 	inCluster(t, nodestest.Config{Latency: time.Millisecond, Tune: tune}, func(t *testing.T, c *nodestest.Cluster) {
 		ops := newGuest(t, c, "ops", c.Leader())
-		acl := aclFrame(ops, 0, allow("ops", "/", rights.Admin), allow("*", "/mine", rights.Acquire))
+		acl := aclFrame(ops, 0, allow("ops", "/", authz.Admin), allow("*", "/mine", authz.Acquire))
 		acl.GetSetAcl().Acl.Quotas = []*lockstepv1.Quota{{Principal: "hostile", Requests: 1 << 30}}
 		done := ops.ops.Must(acl)
 		require.NotNil(t, done.GetDone(), "%v", done)

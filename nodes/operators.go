@@ -6,7 +6,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // Operator reports whether a principal may change what concerns the whole cluster. If there are rights,
@@ -15,7 +15,7 @@ func (n *Node) Operator(principal string) bool {
 	if list := n.server.ACL(); list != nil && len(list.Rules) > 0 {
 		return list.Of(principal).Operator()
 	}
-	return slices.ContainsFunc(n.cfg.Operators, func(pattern string) bool { return rights.Matches(pattern, principal) })
+	return slices.ContainsFunc(n.cfg.Operators, func(pattern string) bool { return authz.Matches(pattern, principal) })
 }
 
 // preferred reports whether a principal may use what is reserved for operators. While everybody is an operator,

@@ -12,7 +12,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/nodes"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/group/replica"
@@ -158,7 +158,7 @@ func (*full) Search(context.Context, audit.Query) (audit.Found, error) {
 func TestHistoryHidesWhoseRecordsAreMissing(t *testing.T) {
 	inCluster(t, nodestest.Config{Audit: new(full)}, func(t *testing.T, c *nodestest.Cluster) {
 		ops := newGuest(t, c, "ops", c.Leader())
-		done := ops.ops.Must(aclFrame(ops, 0, allow("ops", "/", rights.Admin), allow("reader", "/mine", rights.Read)))
+		done := ops.ops.Must(aclFrame(ops, 0, allow("ops", "/", authz.Admin), allow("reader", "/mine", authz.Read)))
 		require.NotNil(t, done.GetDone(), "%v", done)
 		ask := func(g *guest) *lockstepv1.HistoryGap {
 			answer := g.ops.Must(&lockstepv1.ClientFrame{

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/nodes/nodestest"
 	"lockstep/nodes/serve"
 	"lockstep/transport"
@@ -29,7 +29,7 @@ func TestFollowerThatLagsIsNoWayAroundARevocation(t *testing.T) {
 					return handled{caller, t}
 				}
 				rules := func(version uint64) *lockstepv1.ClientFrame {
-					return aclFrame(ops, version, allow("ann", "/", rights.Admin), allow("ops", "/", rights.Admin))
+					return aclFrame(ops, version, allow("ann", "/", authz.Admin), allow("ops", "/", authz.Admin))
 				}
 				require.NotNil(t, ops.ops.Must(rules(1)).GetDone())
 				thief, reader, renewed := ann("ab", 1000), ann("ab", 1000), ann("cd", 3000)

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/nodes/nodestest"
 	"lockstep/nodes/serve"
 )
@@ -193,7 +193,7 @@ var attacks = map[protoreflect.Name]attack{
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GiveRange{GiveRange: &lockstepv1.GiveRange{Header: a.header()}}}
 	}, forbidden},
 	"set_acl": {func(a *attacker) *lockstepv1.ClientFrame {
-		return aclFrame(a.guest, 1, allow("stranger", "/", rights.Admin))
+		return aclFrame(a.guest, 1, allow("stranger", "/", authz.Admin))
 	}, forbidden},
 	"get_acl": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{}}}

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
 	"lockstep/nodes/peers"
@@ -26,7 +26,7 @@ func aclFrame(g *guest, version uint64, rules ...*lockstepv1.AccessRule) *lockst
 	}}}
 }
 
-func allow(principal, path string, verbs rights.Verbs) *lockstepv1.AccessRule {
+func allow(principal, path string, verbs authz.Verbs) *lockstepv1.AccessRule {
 	return &lockstepv1.AccessRule{Principal: principal, Path: path, Rights: uint32(verbs)}
 }
 
@@ -34,8 +34,8 @@ func allow(principal, path string, verbs rights.Verbs) *lockstepv1.AccessRule {
 func governed(t *testing.T, c *nodestest.Cluster) (ops, victim *guest) {
 	t.Helper()
 	ops = newGuest(t, c, "ops", c.Leader())
-	done := ops.ops.Must(aclFrame(ops, 0, allow("ops", "/", rights.Admin),
-		allow(hush, "/victim", rights.Acquire|rights.Value), allow("stranger", "/mine", rights.Acquire)))
+	done := ops.ops.Must(aclFrame(ops, 0, allow("ops", "/", authz.Admin),
+		allow(hush, "/victim", authz.Acquire|authz.Value), allow("stranger", "/mine", authz.Acquire)))
 	require.NotNil(t, done.GetDone(), "%v", done)
 	index := c.Node(c.Leader()).Stats().Index
 	for _, name := range c.Names() {
@@ -94,7 +94,7 @@ func TestRefusalsDoNotNameWhatOneMayNotRead(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		ops := newGuest(t, c, "ops", c.Leader())
 		require.NotNil(t, ops.ops.Must(aclFrame(ops, 0,
-			allow("ops", "/", rights.Admin), allow(hush, "/shared", rights.Acquire), allow("stranger", "/shared/mine", rights.Acquire),
+			allow("ops", "/", authz.Admin), allow(hush, "/shared", authz.Acquire), allow("stranger", "/shared/mine", authz.Acquire),
 		)).GetDone())
 		victim, stranger := newGuest(t, c, hush, c.Leader()), newGuest(t, c, "stranger", c.Leader())
 
@@ -232,7 +232,7 @@ func TestWatchesShowWhatOneMayRead(t *testing.T) {
 		}
 		watched := newWatcher(t, c.Connect(stranger.network, c.Followers()[0]), &lockstepv1.StartWatch{Watch: 1, Prefix: "/mine"})
 		watched.next()
-		require.NotNil(t, ops.ops.Must(aclFrame(ops, 1, allow("ops", "/", rights.Admin))).GetDone())
+		require.NotNil(t, ops.ops.Must(aclFrame(ops, 1, allow("ops", "/", authz.Admin))).GetDone())
 		for {
 			if end := watched.next().GetEnded(); end != nil {
 				assert.Equal(t, lockstepv1.WatchEnded_REASON_FORBIDDEN, end.GetReason())
@@ -254,9 +254,9 @@ func TestOperatorsOfTheConfiguration(t *testing.T) {
 			})
 		}
 		assert.True(t, forbidden(revoke(bob)))
-		assert.True(t, forbidden(bob.ops.Must(aclFrame(bob, 0, allow("bob", "/", rights.Admin)))))
+		assert.True(t, forbidden(bob.ops.Must(aclFrame(bob, 0, allow("bob", "/", authz.Admin)))))
 		assert.NotNil(t, revoke(ann).GetRevoked())
-		require.NotNil(t, ann.ops.Must(aclFrame(ann, 0, allow("ops-ann", "/", rights.Admin), allow("bob", "/bob", rights.Admin))).GetDone())
+		require.NotNil(t, ann.ops.Must(aclFrame(ann, 0, allow("ops-ann", "/", authz.Admin), allow("bob", "/bob", authz.Admin))).GetDone())
 		assert.False(t, c.Node(c.Leader()).Operator("ops-bert"), "from the first rule on, the rights decide")
 	})
 }

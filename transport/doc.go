@@ -8,7 +8,7 @@
 //   - transport/quic: QUIC with mutual TLS 1.3.
 //   - transport/tcp: streams over one TCP connection with mutual TLS 1.3.
 //
-// transport/choice joins them for production. transport/simnet simulates the network below them.
+// transport/quictcp joins them for production. transport/simnet simulates the network below them.
 //
 // FrameReader and FrameWriter put frames on a stream: a length of four bytes, big endian, followed
 // by that number of bytes. A message larger than MaxFrame takes several frames, so no response is

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 	"lockstep/chaos/random"
 )
 
@@ -17,8 +17,8 @@ const (
 )
 
 // nodeAim is the node that a fault aims at.
-func nodeAim(at *string, fallback string) field.Field {
-	return field.Word{
+func nodeAim(at *string, fallback string) planfield.Field {
+	return planfield.Word{
 		At: at, Fallback: fallback, Valid: checkNodeAim,
 		Samples:  []string{aimLeader, aimFollower, aimAny, "n2"},
 		Probable: []string{aimLeader, aimFollower, aimAny},
@@ -33,8 +33,8 @@ func checkNodeAim(s string) error {
 }
 
 // clientAim is the client process that a fault aims at.
-func clientAim(name string, at *string) field.Field {
-	return field.Word{At: at, Fallback: aimAny, Valid: checkClientAim, Samples: []string{aimAny, "c1", "c3"}}.Named(name)
+func clientAim(name string, at *string) planfield.Field {
+	return planfield.Word{At: at, Fallback: aimAny, Valid: checkClientAim, Samples: []string{aimAny, "c1", "c3"}}.Named(name)
 }
 
 func checkClientAim(s string) error {

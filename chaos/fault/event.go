@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // Event is a moment after which a cluster is vulnerable for a short time. A fault can begin at an event instead of a
@@ -71,14 +71,16 @@ var events = []struct {
 var deposing = []string{"depose"}
 
 // String returns the name of the event in plans.
-func (e Event) String() string { return field.NameOf(e, eventNames) }
+func (e Event) String() string { return planfield.NameOf(e, eventNames) }
 
 // IsStep reports whether the event is a step of one node or of an operator. The faults that are drawn to interrupt it are short,
 // so they fit into any run.
 func (e Event) IsStep() bool { return e >= EventAppending && e <= EventRemoval }
 
 // EventField returns the field of an event; the default is none.
-func EventField(name string, at *Event) field.Field { return field.OneOf(name, at, eventNames, 0) }
+func EventField(name string, at *Event) planfield.Field {
+	return planfield.OneOf(name, at, eventNames, 0)
+}
 
 // Begins returns the name of a kind of fault that begins at the event.
 func (e Event) Begins(kind string) string {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // Exchanges replaces the disks of nodes, and starts processes that the cluster must refuse.
@@ -66,7 +66,7 @@ const (
 var contents = []string{ContentsOwn: "own", ContentsNone: "none", ContentsOld: "old", ContentsBackups: "backups"}
 
 // String returns what is on the disk.
-func (c Contents) String() string { return field.NameOf(c, contents) }
+func (c Contents) String() string { return planfield.NameOf(c, contents) }
 
 // Intruder is a process outside the cluster, on its own machine.
 type Intruder struct {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // Moves between the clusters of a federation, and clusters that lose their data.
@@ -103,20 +103,20 @@ const (
 var moverSteps = []string{"none", "checked", "draining", "copying", "copied", "given", "telling", "moved", "cleaning"}
 
 // String returns the name of the step in plans. That of a phase is the phase itself.
-func (s MoverStep) String() string { return field.NameOf(s, moverSteps) }
+func (s MoverStep) String() string { return planfield.NameOf(s, moverSteps) }
 
 var moveParameters = []parameter{
-	func(v *values) field.Field {
-		return field.Word{At: &v.mover.Path, Fallback: "/", Valid: checkLock, Samples: []string{"/", "/a", "/s/1"}}.Named("path")
+	func(v *values) planfield.Field {
+		return planfield.Word{At: &v.mover.Path, Fallback: "/", Valid: checkLock, Samples: []string{"/", "/a", "/s/1"}}.Named("path")
 	},
-	func(v *values) field.Field { return field.Count("slots", &v.mover.Slots, 0, 256, 0) },
-	func(v *values) field.Field { return brief("pause", &v.mover.Pause, 5*time.Second) },
-	func(v *values) field.Field { return field.Yes("revoke", &v.mover.Revoke) },
-	func(v *values) field.Field { return field.OneOf("step", &v.mover.Step, moverSteps, 0) },
+	func(v *values) planfield.Field { return planfield.Count("slots", &v.mover.Slots, 0, 256, 0) },
+	func(v *values) planfield.Field { return brief("pause", &v.mover.Pause, 5*time.Second) },
+	func(v *values) planfield.Field { return planfield.Yes("revoke", &v.mover.Revoke) },
+	func(v *values) planfield.Field { return planfield.OneOf("step", &v.mover.Step, moverSteps, 0) },
 }
 
-func backupAge(v *values) field.Field {
-	return field.Duration("age", &v.by, time.Millisecond, time.Hour, 4*time.Second)
+func backupAge(v *values) planfield.Field {
+	return planfield.Duration("age", &v.by, time.Millisecond, time.Hour, 4*time.Second)
 }
 
 func (in *Injection) startMover(m Mover) error {

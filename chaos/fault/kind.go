@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // Effect is what a fault does: a kind with the values of its parameters. Kinds lists all kinds.
@@ -18,7 +18,7 @@ type Effect struct {
 func (e *Effect) Kind() string { return e.kind.Name }
 
 // Fields returns the parameters.
-func (e *Effect) Fields() (all []field.Field) {
+func (e *Effect) Fields() (all []planfield.Field) {
 	for _, p := range e.kind.takes {
 		all = append(all, p(&e.values))
 	}

@@ -3,7 +3,7 @@ package fault
 import (
 	"time"
 
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // values holds the parameters of a fault. Those that its kind does not take are zero.
@@ -36,65 +36,71 @@ type values struct {
 }
 
 // parameter gives one of the values its name in plans, its bounds and its default.
-type parameter func(v *values) field.Field
+type parameter func(v *values) planfield.Field
 
-func anyNode(v *values) field.Field   { return nodeAim(&v.who, aimAny) }
-func follower(v *values) field.Field  { return nodeAim(&v.who, aimFollower) }
-func anyClient(v *values) field.Field { return clientAim("client", &v.client) }
+func anyNode(v *values) planfield.Field   { return nodeAim(&v.who, aimAny) }
+func follower(v *values) planfield.Field  { return nodeAim(&v.who, aimFollower) }
+func anyClient(v *values) planfield.Field { return clientAim("client", &v.client) }
 
-func allNodes(v *values) field.Field    { return field.Yes("all", &v.all) }
-func forgotten(v *values) field.Field   { return field.Yes("forgotten", &v.forgotten) }
-func fresh(v *values) field.Field       { return field.Yes("fresh", &v.fresh) }
-func never(v *values) field.Field       { return field.Yes("never", &v.never) }
-func refused(v *values) field.Field     { return field.Yes("refused", &v.refused) }
-func torn(v *values) field.Field        { return field.Yes("torn", &v.torn) }
-func withClients(v *values) field.Field { return field.Yes("clients", &v.clients) }
+func allNodes(v *values) planfield.Field    { return planfield.Yes("all", &v.all) }
+func forgotten(v *values) planfield.Field   { return planfield.Yes("forgotten", &v.forgotten) }
+func fresh(v *values) planfield.Field       { return planfield.Yes("fresh", &v.fresh) }
+func never(v *values) planfield.Field       { return planfield.Yes("never", &v.never) }
+func refused(v *values) planfield.Field     { return planfield.Yes("refused", &v.refused) }
+func torn(v *values) planfield.Field        { return planfield.Yes("torn", &v.torn) }
+func withClients(v *values) planfield.Field { return planfield.Yes("clients", &v.clients) }
 
-func bandwidth(v *values) field.Field    { return field.Count("bytes", &v.bytes, 1<<10, 1<<30, 64<<10) }
-func disks(v *values) field.Field        { return field.Count("disks", &v.disks, 1, 4, 1) }
-func knownMembers(v *values) field.Field { return field.Count("members", &v.members, 1, 9, 1) }
-func newNodes(v *values) field.Field     { return field.Count("nodes", &v.nodes, 1, len(intruders), 2) }
-func pairs(v *values) field.Field        { return field.Count("pairs", &v.pairs, 1, 8, 1) }
-func with(v *values) field.Field         { return field.Few("with", &v.with, 4, 2) }
+func bandwidth(v *values) planfield.Field {
+	return planfield.Count("bytes", &v.bytes, 1<<10, 1<<30, 64<<10)
+}
+func disks(v *values) planfield.Field        { return planfield.Count("disks", &v.disks, 1, 4, 1) }
+func knownMembers(v *values) planfield.Field { return planfield.Count("members", &v.members, 1, 9, 1) }
+func newNodes(v *values) planfield.Field {
+	return planfield.Count("nodes", &v.nodes, 1, len(intruders), 2)
+}
+func pairs(v *values) planfield.Field { return planfield.Count("pairs", &v.pairs, 1, 8, 1) }
+func with(v *values) planfield.Field  { return planfield.Few("with", &v.with, 4, 2) }
 
-func how(v *values) field.Field { return field.OneOf("how", &v.how, endings, stopped) }
-func unsynced(v *values) field.Field {
-	return field.OneOf("unsynced", &v.unsynced, unsynceds, UnsyncedKept)
+func how(v *values) planfield.Field { return planfield.OneOf("how", &v.how, endings, stopped) }
+func unsynced(v *values) planfield.Field {
+	return planfield.OneOf("unsynced", &v.unsynced, unsynceds, UnsyncedKept)
 }
 
-func free(v *values) field.Field     { return brief("free", &v.free, 200*time.Millisecond) }
-func frozen(v *values) field.Field   { return brief("frozen", &v.frozen, 200*time.Millisecond) }
-func slowness(v *values) field.Field { return brief("by", &v.by, 200*time.Millisecond) }
-func soon(v *values) field.Field     { return brief("after", &v.after, 100*time.Millisecond) }
-func stall(v *values) field.Field    { return brief("stall", &v.stall, 100*time.Millisecond) }
+func free(v *values) planfield.Field     { return brief("free", &v.free, 200*time.Millisecond) }
+func frozen(v *values) planfield.Field   { return brief("frozen", &v.frozen, 200*time.Millisecond) }
+func slowness(v *values) planfield.Field { return brief("by", &v.by, 200*time.Millisecond) }
+func soon(v *values) planfield.Field     { return brief("after", &v.after, 100*time.Millisecond) }
+func stall(v *values) planfield.Field    { return brief("stall", &v.stall, 100*time.Millisecond) }
 
 // brief is a time from a millisecond to ten seconds.
-func brief(name string, at *time.Duration, fallback time.Duration) field.Field {
-	return field.Duration(name, at, time.Millisecond, 10*time.Second, fallback)
+func brief(name string, at *time.Duration, fallback time.Duration) planfield.Field {
+	return planfield.Duration(name, at, time.Millisecond, 10*time.Second, fallback)
 }
 
 var leap = by(time.Millisecond, 365*24*time.Hour, time.Minute)
 
-func largestLeap(v *values) field.Field {
-	return field.Duration("most", &v.most, time.Millisecond, 24*time.Hour, 10*time.Second)
+func largestLeap(v *values) planfield.Field {
+	return planfield.Duration("most", &v.most, time.Millisecond, 24*time.Hour, 10*time.Second)
 }
 
 func by(least, most, fallback time.Duration) parameter {
-	return func(v *values) field.Field { return field.Duration("by", &v.by, least, most, fallback) }
+	return func(v *values) planfield.Field { return planfield.Duration("by", &v.by, least, most, fallback) }
 }
 
 func every(least, fallback time.Duration) parameter {
-	return func(v *values) field.Field { return field.Duration("every", &v.every, least, time.Minute, fallback) }
+	return func(v *values) planfield.Field {
+		return planfield.Duration("every", &v.every, least, time.Minute, fallback)
+	}
 }
 
 func share(most, fallback int) parameter {
-	return func(v *values) field.Field { return field.Share("share", &v.share, 1, most, fallback) }
+	return func(v *values) planfield.Field { return planfield.Share("share", &v.share, 1, most, fallback) }
 }
 
 func rate(fallback Rate) parameter {
-	return func(v *values) field.Field { return RateField(&v.rate, fallback) }
+	return func(v *values) planfield.Field { return RateField(&v.rate, fallback) }
 }
 
 func is(fallback sense) parameter {
-	return func(v *values) field.Field { return field.OneOf("is", &v.sense, senses, fallback) }
+	return func(v *values) planfield.Field { return planfield.OneOf("is", &v.sense, senses, fallback) }
 }

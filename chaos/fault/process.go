@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // Nodes that crash, stop and freeze.
@@ -167,12 +167,12 @@ const process = "process"
 var unsynceds = []string{UnsyncedKept: "kept", UnsyncedLost: "lost", UnsyncedTorn: "torn"}
 
 // String returns what happens to unsynced writes.
-func (u Unsynced) String() string { return field.NameOf(u, unsynceds) }
+func (u Unsynced) String() string { return planfield.NameOf(u, unsynceds) }
 
 var pausings = []string{PauseProcess: "process", PauseMachine: "machine"}
 
 // String returns what is paused.
-func (p Pausing) String() string { return field.NameOf(p, pausings) }
+func (p Pausing) String() string { return planfield.NameOf(p, pausings) }
 
 // majority draws a majority of the voters and returns those that are alive.
 func (in *Injection) majority() []string {

@@ -1,6 +1,6 @@
 package fault
 
-import "lockstep/chaos/field"
+import "lockstep/chaos/planfield"
 
 // Rate is how much faster than true time a clock runs, in millionths; it is negative for a slow
 // clock. The allowed deviation of 1 % is 10,000.
@@ -17,14 +17,14 @@ const (
 // String returns the rate in percent, with its sign.
 func (r Rate) String() string {
 	if r >= 0 {
-		return "+" + field.Percent(int64(r))
+		return "+" + planfield.Percent(int64(r))
 	}
-	return field.Percent(int64(r))
+	return planfield.Percent(int64(r))
 }
 
 // RateField is the field of a clock's rate.
-func RateField(at *Rate, fallback Rate) field.Field {
-	return field.Number[Rate]{
+func RateField(at *Rate, fallback Rate) planfield.Field {
+	return planfield.Number[Rate]{
 		At: at, Min: -maxRate, Max: maxRate, Default: fallback, Low: -Bound, High: Bound,
 		Format: Rate.String, Parse: parseRate, Expected: "a rate such as +1% or -0.25%",
 	}.Named("rate")
@@ -32,6 +32,6 @@ func RateField(at *Rate, fallback Rate) field.Field {
 
 // parseRate is the inverse of String. The plus sign is optional.
 func parseRate(s string) (Rate, error) {
-	n, err := field.ParsePercent(s)
+	n, err := planfield.ParsePercent(s)
 	return Rate(n), err
 }

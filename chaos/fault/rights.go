@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // Rights that an operator gives and takes away.
@@ -18,15 +18,15 @@ var rightsKinds = []Kind{{
 		"some clients lose rights, and quotas bound what each principal and each namespace may use",
 	Heals: "the operator removes the list",
 	takes: []parameter{
-		func(v *values) field.Field { return field.OneOf("who", &v.rights.who, whoHas, 0) },
-		func(v *values) field.Field { return field.OneOf("may", &v.rights.may, rightsGiven, 2) },
+		func(v *values) planfield.Field { return planfield.OneOf("who", &v.rights.who, whoHas, 0) },
+		func(v *values) planfield.Field { return planfield.OneOf("may", &v.rights.may, rightsGiven, 2) },
 		rightsAt,
-		func(v *values) field.Field { return field.OneOf("all", &v.rights.all, rightsGiven, 1) },
-		func(v *values) field.Field { return field.OneOf("beside", &v.rights.beside, rightsGiven, 0) },
-		func(v *values) field.Field { return bound("sessions", &v.rights.sessions) },
-		func(v *values) field.Field { return bound("locks", &v.rights.locks) },
-		func(v *values) field.Field { return bound("waiters", &v.rights.waiters) },
-		func(v *values) field.Field { return bound("namespace", &v.rights.namespace) },
+		func(v *values) planfield.Field { return planfield.OneOf("all", &v.rights.all, rightsGiven, 1) },
+		func(v *values) planfield.Field { return planfield.OneOf("beside", &v.rights.beside, rightsGiven, 0) },
+		func(v *values) planfield.Field { return bound("sessions", &v.rights.sessions) },
+		func(v *values) planfield.Field { return bound("locks", &v.rights.locks) },
+		func(v *values) planfield.Field { return bound("waiters", &v.rights.waiters) },
+		func(v *values) planfield.Field { return bound("namespace", &v.rights.namespace) },
 	},
 	begin: giveRights,
 }}
@@ -82,15 +82,15 @@ var (
 	neighbours = map[string]string{"/a": "/ab", "/ab": "/a", "/a/b": "/a/bc", "/b": "/b-1", "/z/0": "/z/00"}
 )
 
-func rightsAt(v *values) field.Field {
-	return field.Word{
+func rightsAt(v *values) planfield.Field {
+	return planfield.Word{
 		At: &v.rights.at, Fallback: "/a", Valid: checkLock, Samples: []string{"/", "/a", "/b"},
 		Probable: []string{"/", "/a/b", "/ab", "/b", "/z/0", "/hot"},
 	}.Named("at")
 }
 
 // bound is a quota; 0 means none.
-func bound(name string, at *int) field.Field { return field.Few(name, at, 1000, 12) }
+func bound(name string, at *int) planfield.Field { return planfield.Few(name, at, 1000, 12) }
 
 func checkLock(path string) error {
 	if path != "/" && (!strings.HasPrefix(path, "/") || strings.HasSuffix(path, "/") || strings.ContainsAny(path, " #")) {

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // decision is one line of a plan's text.
@@ -17,9 +17,9 @@ type decision struct {
 	head string
 	// before holds the fields before the word, after those behind it. A decision without a word has
 	// only before.
-	before []field.Field
+	before []planfield.Field
 	word   string
-	after  []field.Field
+	after  []planfield.Field
 }
 
 // place is the position of a decision in the plan.
@@ -45,7 +45,7 @@ func (p *Plan) decisions() []decision {
 	var all []decision
 	for i, f := range p.Settings.fields() {
 		if !f.IsDefault() {
-			all = append(all, decision{place: place{of: inSettings, i: i}, head: "set", before: []field.Field{f}})
+			all = append(all, decision{place: place{of: inSettings, i: i}, head: "set", before: []planfield.Field{f}})
 		}
 	}
 	for i := range p.Clocks {
@@ -87,17 +87,17 @@ func (w *Worker) decisions(i int) []decision {
 
 // habits reports whether the worker has settings that need a line of their own.
 func (w *Worker) habits() bool {
-	return slices.ContainsFunc(w.fields(), func(f field.Field) bool { return !f.IsDefault() })
+	return slices.ContainsFunc(w.fields(), func(f planfield.Field) bool { return !f.IsDefault() })
 }
 
 // fields returns all fields of the decision.
-func (d decision) fields() []field.Field { return append(slices.Clip(d.before), d.after...) }
+func (d decision) fields() []planfield.Field { return append(slices.Clip(d.before), d.after...) }
 
 // line returns the decision as text.
 func (d decision) line() string {
 	var b strings.Builder
 	b.WriteString(d.head)
-	say := func(fields []field.Field) {
+	say := func(fields []planfield.Field) {
 		for _, f := range fields {
 			if !f.IsDefault() {
 				b.WriteString(" " + f.Name + "=" + f.Text())
@@ -220,7 +220,7 @@ func cloneAction(a Action) Action {
 }
 
 // reset restores the defaults.
-func reset(fields []field.Field) {
+func reset(fields []planfield.Field) {
 	for _, f := range fields {
 		f.Reset()
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/chaos/fault"
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 	"lockstep/chaos/random"
 )
 
@@ -67,12 +67,12 @@ var scenes = []string{
 }
 
 // String returns the name that ParseScene accepts.
-func (s Scene) String() string { return field.NameOf(s, scenes) }
+func (s Scene) String() string { return planfield.NameOf(s, scenes) }
 
 // ParseScene is the inverse of Scene.String.
 func ParseScene(text string) (Scene, error) {
 	var s Scene
-	return s, field.OneOf("scene", &s, scenes, SceneMixed).Set(text)
+	return s, planfield.OneOf("scene", &s, scenes, SceneMixed).Set(text)
 }
 
 // Draw draws a plan. Equal seeds and limits give equal plans. Each purpose has its own random

@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"lockstep/chaos/bounds"
 	"lockstep/chaos/fault"
+	"lockstep/chaos/limits"
 	"lockstep/chaos/random"
 )
 
@@ -64,7 +64,7 @@ func (d *drawing) bounds(r *rand.Rand) {
 	if !d.limits.Can.Has(directedNeed) || random.OneIn(r, 2) {
 		return
 	}
-	for i, b := range bounds.All {
+	for i, b := range limits.All {
 		tiny := logInt(r, b.Min, b.Max)
 		d.plan.Settings.Bounds[i] = random.Pick(r, tiny, tiny, 0)
 	}

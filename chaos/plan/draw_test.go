@@ -17,7 +17,7 @@ import (
 	"lockstep/engine"
 	"lockstep/internal/testenv"
 	"lockstep/nodes"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 	"lockstep/transport/simnet"
 )
 
@@ -79,7 +79,7 @@ func TestDrawnSettingsAreAcceptedByEverybody(t *testing.T) {
 		cfg.Batches.BatchBytes, cfg.Batches.Linger = s.BatchBytes, s.BatchLinger
 		cfg.Rounds.Linger, cfg.Rounds.RetryInterval, cfg.Rounds.Timeout = s.RoundLinger, s.RoundAgain, s.RoundTimeout
 		cfg.Watches.Events, cfg.Watches.Bytes, cfg.Watches.Watches = s.WatchEvents, s.WatchBytes, s.WatchesPerStream
-		cfg.Shares[share.Connections] = int64(s.MaxConnections)
+		cfg.Shares[fairshare.Connections] = int64(s.MaxConnections)
 		require.NoError(t, cfg.Validate(), "seed %d", seed)
 
 		cl := client.DefaultConfig("n1:1")
@@ -104,7 +104,7 @@ func TestUsualSettingsAreProductions(t *testing.T) {
 		n.HeartbeatTimeout, n.ElectionTimeout, n.LeaderLease, n.CommitTimeout, n.SnapshotThreshold, n.SnapshotInterval, n.TrailingLogs,
 		n.WriteDeadline, n.Batches.Queue, n.Batches.BatchCommands, n.Batches.BatchBytes, n.Batches.Linger,
 		n.Rounds.Linger, n.Rounds.RetryInterval, n.Rounds.Timeout,
-		n.Watches.Events, n.Watches.Bytes, n.Watches.Watches, int(n.Shares[share.Connections]), n.StopTimeout,
+		n.Watches.Events, n.Watches.Bytes, n.Watches.Watches, int(n.Shares[fairshare.Connections]), n.StopTimeout,
 	}, []any{
 		s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaseTimeout(), s.CommitTimeout,
 		uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs),

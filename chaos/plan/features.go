@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"lockstep/chaos/bounds"
-	"lockstep/chaos/field"
+	"lockstep/chaos/limits"
+	"lockstep/chaos/planfield"
 )
 
 // Features returns the sorted names of what a plan uses: each kind of step, such as "keys", and each option of a step, of a namespace
@@ -13,7 +13,7 @@ import (
 // a new step or option is a feature at once.
 func (p Plan) Features() []string {
 	used := map[string]bool{}
-	add := func(owner string, fields []field.Field) {
+	add := func(owner string, fields []planfield.Field) {
 		for _, f := range fields {
 			if !f.IsDefault() {
 				used[owner+" "+f.Name] = true
@@ -21,7 +21,7 @@ func (p Plan) Features() []string {
 		}
 	}
 	add("set", p.Settings.commonFields())
-	if p.Settings.Bounds != (bounds.Values{}) { // they are drawn together, and would outweigh all other features
+	if p.Settings.Bounds != (limits.Values{}) { // they are drawn together, and would outweigh all other features
 		used["tiny bounds"] = true
 	}
 	for _, n := range p.Namespaces {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // HTTPSession opens a session at the HTTP API, acquires and releases a lock some Times, and ends the session.
@@ -20,14 +20,14 @@ type HTTPSession struct {
 	Abandons bool
 }
 
-func (a *HTTPSession) fields() []field.Field {
-	return []field.Field{
+func (a *HTTPSession) fields() []planfield.Field {
+	return []planfield.Field{
 		path("path", &a.Path, "/a"),
-		field.OneOf("mode", &a.Mode, modes, Exclusive),
-		field.Duration("wait", &a.Wait, 0, maxDuration, 0),
-		field.Duration("keep", &a.Keep, 0, maxDuration, 0),
-		field.Count("times", &a.Times, 1, 1000, 1),
-		field.Yes("follows", &a.Follows), field.Yes("repeats", &a.Repeats), field.Yes("abandons", &a.Abandons),
+		planfield.OneOf("mode", &a.Mode, modes, Exclusive),
+		planfield.Duration("wait", &a.Wait, 0, maxDuration, 0),
+		planfield.Duration("keep", &a.Keep, 0, maxDuration, 0),
+		planfield.Count("times", &a.Times, 1, 1000, 1),
+		planfield.Yes("follows", &a.Follows), planfield.Yes("repeats", &a.Repeats), planfield.Yes("abandons", &a.Abandons),
 	}
 }
 
@@ -62,24 +62,24 @@ var forms = []string{Pipeline: "pipeline", Script: "script", Transaction: "trans
 // firstProgramKey is above the keys of all drawn Keys steps.
 const firstProgramKey = 100
 
-func (a *Program) fields() []field.Field {
-	return []field.Field{
-		field.OneOf("form", &a.Form, forms, Pipeline),
-		field.Count("first", &a.First, 0, 1000, firstProgramKey),
-		field.Count("count", &a.Count, 1, maxAtOnce, 1),
-		field.Count("db", &a.DB, 0, 1, 0),
-		field.Count("length", &a.Length, 1, 32, 1),
-		field.Duration("timeout", &a.Timeout, time.Millisecond, maxDuration, 3*time.Second),
-		field.Duration("pause", &a.Pause, 0, maxDuration, 0),
-		field.Yes("roams", &a.Roams), field.Yes("resp3", &a.RESP3),
+func (a *Program) fields() []planfield.Field {
+	return []planfield.Field{
+		planfield.OneOf("form", &a.Form, forms, Pipeline),
+		planfield.Count("first", &a.First, 0, 1000, firstProgramKey),
+		planfield.Count("count", &a.Count, 1, maxAtOnce, 1),
+		planfield.Count("db", &a.DB, 0, 1, 0),
+		planfield.Count("length", &a.Length, 1, 32, 1),
+		planfield.Duration("timeout", &a.Timeout, time.Millisecond, maxDuration, 3*time.Second),
+		planfield.Duration("pause", &a.Pause, 0, maxDuration, 0),
+		planfield.Yes("roams", &a.Roams), planfield.Yes("resp3", &a.RESP3),
 	}
 }
 
 // Rush sends new callers to the gateways of one node at once, and waits for them. The worker draws the node, and what each caller does.
 type Rush struct{ Redis, HTTP int }
 
-func (a *Rush) fields() []field.Field {
-	return []field.Field{field.Count("redis", &a.Redis, 0, 32, 0), field.Count("http", &a.HTTP, 0, 32, 0)}
+func (a *Rush) fields() []planfield.Field {
+	return []planfield.Field{planfield.Count("redis", &a.Redis, 0, 32, 0), planfield.Count("http", &a.HTTP, 0, 32, 0)}
 }
 
 // UsesRedis reports whether the plan has callers of the Redis port.

@@ -3,7 +3,7 @@ package plan
 import (
 	"time"
 
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // Keys takes keys at a Redis port, writes to their resources while they are valid, and deletes them.
@@ -33,19 +33,19 @@ type Keys struct {
 // KeyPath returns the lock of a key. Its last segment is the key's name.
 func KeyPath(number int) string { return named("/redis/0/k", number) }
 
-func (a *Keys) fields() []field.Field {
-	return []field.Field{
-		field.Count("first", &a.First, 0, 1000, 0),
-		field.Count("count", &a.Count, 1, maxAtOnce, 1),
-		field.Duration("ttl", &a.TTL, time.Millisecond, maxDuration, time.Second),
-		field.Duration("wait", &a.Wait, 0, maxDuration, 0),
-		field.Duration("timeout", &a.Timeout, time.Millisecond, maxDuration, 3*time.Second),
-		field.Count("times", &a.Times, 1, 1000, 1),
-		field.Yes("script", &a.Script), field.Yes("roams", &a.Roams), field.Yes("again", &a.Again),
-		field.Duration("keep", &a.Keep, 0, maxDuration, 0),
-		field.Duration("act", &a.Act, 0, maxDuration, 0),
+func (a *Keys) fields() []planfield.Field {
+	return []planfield.Field{
+		planfield.Count("first", &a.First, 0, 1000, 0),
+		planfield.Count("count", &a.Count, 1, maxAtOnce, 1),
+		planfield.Duration("ttl", &a.TTL, time.Millisecond, maxDuration, time.Second),
+		planfield.Duration("wait", &a.Wait, 0, maxDuration, 0),
+		planfield.Duration("timeout", &a.Timeout, time.Millisecond, maxDuration, 3*time.Second),
+		planfield.Count("times", &a.Times, 1, 1000, 1),
+		planfield.Yes("script", &a.Script), planfield.Yes("roams", &a.Roams), planfield.Yes("again", &a.Again),
+		planfield.Duration("keep", &a.Keep, 0, maxDuration, 0),
+		planfield.Duration("act", &a.Act, 0, maxDuration, 0),
 		bound("extend", &a.Extend, 0),
-		field.Duration("late", &a.Late, 0, maxDuration, 0),
-		field.Yes("abandons", &a.Abandons),
+		planfield.Duration("late", &a.Late, 0, maxDuration, 0),
+		planfield.Yes("abandons", &a.Abandons),
 	}
 }

@@ -3,7 +3,7 @@ package plan
 import (
 	"time"
 
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // Lease acquires a lease, writes to the resources of its locks while it is valid, and releases it.
@@ -42,32 +42,32 @@ type Inherit struct {
 // Reuse sends requests with the secret of the worker's last lease, whose locks others may have by now. It acts on no answer.
 type Reuse struct{ Acquire, Extend, Release, HTTP bool }
 
-func (a *Lease) fields() []field.Field {
-	return []field.Field{
+func (a *Lease) fields() []planfield.Field {
+	return []planfield.Field{
 		{Name: "locks", Value: requested{&a.Locks}},
-		field.Duration("ttl", &a.TTL, 0, maxDuration, time.Second),
-		field.Count("priority", &a.Priority, 0, maxPriority, 0),
+		planfield.Duration("ttl", &a.TTL, 0, maxDuration, time.Second),
+		planfield.Count("priority", &a.Priority, 0, maxPriority, 0),
 		bound("wait", &a.Wait, Forever),
-		field.Duration("delay", &a.Delay, 0, maxDuration, 0),
-		field.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
-		field.Duration("keep", &a.Keep, 0, maxDuration, 0),
-		field.Duration("act", &a.Act, 0, maxDuration, 0),
-		field.Duration("extend", &a.Extend, 0, maxDuration, 0),
-		field.Yes("value", &a.Value), field.Yes("checked", &a.Checked),
-		field.Duration("dies", &a.Dies, 0, maxDuration, 0),
-		field.Yes("abandons", &a.Abandons),
-		field.Word{At: &a.To, Valid: checkWorker, Samples: []string{"c1/w1", "c2/w1"}}.Named("to"),
-		field.Yes("http", &a.HTTP), field.Yes("idempotency-keys", &a.IdempotencyKeys), field.Yes("repeats", &a.Repeats),
-		field.Yes("no-secret", &a.NoSecret),
+		planfield.Duration("delay", &a.Delay, 0, maxDuration, 0),
+		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
+		planfield.Duration("keep", &a.Keep, 0, maxDuration, 0),
+		planfield.Duration("act", &a.Act, 0, maxDuration, 0),
+		planfield.Duration("extend", &a.Extend, 0, maxDuration, 0),
+		planfield.Yes("value", &a.Value), planfield.Yes("checked", &a.Checked),
+		planfield.Duration("dies", &a.Dies, 0, maxDuration, 0),
+		planfield.Yes("abandons", &a.Abandons),
+		planfield.Word{At: &a.To, Valid: checkWorker, Samples: []string{"c1/w1", "c2/w1"}}.Named("to"),
+		planfield.Yes("http", &a.HTTP), planfield.Yes("idempotency-keys", &a.IdempotencyKeys), planfield.Yes("repeats", &a.Repeats),
+		planfield.Yes("no-secret", &a.NoSecret),
 	}
 }
 
-func (a *Inherit) fields() []field.Field {
-	return []field.Field{field.Duration("keep", &a.Keep, 0, maxDuration, 0), field.Yes("http", &a.HTTP)}
+func (a *Inherit) fields() []planfield.Field {
+	return []planfield.Field{planfield.Duration("keep", &a.Keep, 0, maxDuration, 0), planfield.Yes("http", &a.HTTP)}
 }
 
-func (a *Reuse) fields() []field.Field {
-	return []field.Field{
-		field.Yes("acquire", &a.Acquire), field.Yes("extend", &a.Extend), field.Yes("release", &a.Release), field.Yes("http", &a.HTTP),
+func (a *Reuse) fields() []planfield.Field {
+	return []planfield.Field{
+		planfield.Yes("acquire", &a.Acquire), planfield.Yes("extend", &a.Extend), planfield.Yes("release", &a.Release), planfield.Yes("http", &a.HTTP),
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"unicode"
 
 	"lockstep/chaos/fault"
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 const (
@@ -142,7 +142,7 @@ func (in *reader) line() error {
 	read := lineKinds[kind]
 	if read == nil {
 		kinds := slices.Sorted(maps.Keys(lineKinds))
-		return in.fail(kind, "unknown keyword; expected one of %s%s", strings.Join(kinds, ", "), field.Near(kind, kinds))
+		return in.fail(kind, "unknown keyword; expected one of %s%s", strings.Join(kinds, ", "), planfield.Near(kind, kinds))
 	}
 	in.count++
 	if in.count > MaxDecisions {
@@ -245,7 +245,7 @@ func (in *reader) readStep() error {
 	word := in.next()
 	s.Do = newAction(word)
 	if s.Do == nil {
-		return in.fail(word, "unknown step; expected one of %s%s", strings.Join(actionNames(), ", "), field.Near(word, actionNames()))
+		return in.fail(word, "unknown step; expected one of %s%s", strings.Join(actionNames(), ", "), planfield.Near(word, actionNames()))
 	}
 	if err := in.values(s.Do.fields()); err != nil {
 		return err
@@ -273,7 +273,7 @@ func (in *reader) readFault() error {
 	}
 	f.What = fault.New(word)
 	if f.What == nil {
-		return in.fail(word, "unknown kind of fault%s", field.Near(word, kindNames()))
+		return in.fail(word, "unknown kind of fault%s", planfield.Near(word, kindNames()))
 	}
 	if f.For == noDuration {
 		f.For = f.least()
@@ -292,17 +292,17 @@ func (in *reader) readFault() error {
 const noDuration time.Duration = -1
 
 // values reads name=value words, up to the first word of another form.
-func (in *reader) values(fields []field.Field) error {
+func (in *reader) values(fields []planfield.Field) error {
 	named := map[string]bool{}
 	for len(in.words) > 0 {
 		name, text, is := strings.Cut(in.words[0], "=")
 		if !is {
 			break
 		}
-		i := slices.IndexFunc(fields, func(f field.Field) bool { return f.Name == name })
+		i := slices.IndexFunc(fields, func(f planfield.Field) bool { return f.Name == name })
 		if i < 0 {
 			names := fieldNames(fields)
-			return in.fail(name, "unknown field%s%s", list("; expected one of ", names), field.Near(name, names))
+			return in.fail(name, "unknown field%s%s", list("; expected one of ", names), planfield.Near(name, names))
 		}
 		if named[name] {
 			return in.fail(name, "appears twice in the line")
@@ -324,7 +324,7 @@ func kindNames() []string {
 	return names
 }
 
-func fieldNames(fields []field.Field) []string {
+func fieldNames(fields []planfield.Field) []string {
 	names := make([]string, len(fields))
 	for i, f := range fields {
 		names[i] = f.Name

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/chaos/fault"
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 func TestParse(t *testing.T) {
@@ -57,7 +57,7 @@ func effect(t *testing.T, kind string, values ...string) *fault.Effect {
 	e := fault.New(kind)
 	for _, v := range values {
 		name, text, _ := strings.Cut(v, "=")
-		i := slices.IndexFunc(e.Fields(), func(f field.Field) bool { return f.Name == name })
+		i := slices.IndexFunc(e.Fields(), func(f planfield.Field) bool { return f.Name == name })
 		require.GreaterOrEqual(t, i, 0, v)
 		require.NoError(t, e.Fields()[i].Set(text))
 	}

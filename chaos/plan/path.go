@@ -4,15 +4,15 @@ import (
 	"fmt"
 	"strings"
 
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // maxPath bounds the bytes of a path.
 const maxPath = 256
 
 // path is the path of a lock, or a prefix of one.
-func path(name string, at *string, fallback string) field.Field {
-	return field.Word{At: at, Fallback: fallback, Valid: checkPath, Samples: []string{"/a", "/a/b", "/hot", "/b/ü"}}.Named(name)
+func path(name string, at *string, fallback string) planfield.Field {
+	return planfield.Word{At: at, Fallback: fallback, Valid: checkPath, Samples: []string{"/a", "/a/b", "/hot", "/b/ü"}}.Named(name)
 }
 
 func checkPath(s string) error {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/chaos/fault"
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // Plan states everything that a run decides. Treat a Plan as immutable: this package never modifies
@@ -224,29 +224,29 @@ func (w Worker) FullName() string { return w.Client + "/" + w.Name }
 // Kind returns the kind of the fault, with the event at which it begins.
 func (f Fault) Kind() string { return f.On.Begins(f.What.Kind()) }
 
-func (c *Clock) fields() []field.Field {
+func (c *Clock) fields() []planfield.Field {
 	const most = 10 * 365 * 24 * time.Hour
-	return []field.Field{
+	return []planfield.Field{
 		fault.RateField(&c.Rate, 0),
-		field.Duration("wall", &c.Wall, -most, most, 0),
+		planfield.Duration("wall", &c.Wall, -most, most, 0),
 	}
 }
 
-func (w *Worker) fields() []field.Field {
-	return []field.Field{
-		field.Count("rounds", &w.Rounds, 0, 1<<20, 1),
-		field.Word{At: &w.Shares, Valid: checkWorkerName, Samples: []string{"w1", "w2"}}.Named("shares"),
+func (w *Worker) fields() []planfield.Field {
+	return []planfield.Field{
+		planfield.Count("rounds", &w.Rounds, 0, 1<<20, 1),
+		planfield.Word{At: &w.Shares, Valid: checkWorkerName, Samples: []string{"w1", "w2"}}.Named("shares"),
 	}
 }
 
-func (f *Fault) fields() []field.Field {
-	return []field.Field{
-		field.Duration("at", &f.At, 0, 24*time.Hour, 0),
-		field.Duration("for", &f.For, f.least(), 24*time.Hour, f.least()),
+func (f *Fault) fields() []planfield.Field {
+	return []planfield.Field{
+		planfield.Duration("at", &f.At, 0, 24*time.Hour, 0),
+		planfield.Duration("for", &f.For, f.least(), 24*time.Hour, f.least()),
 		fault.EventField("since", &f.Since),
 		fault.EventField("on", &f.On),
-		field.Duration("delay", &f.Delay, 0, time.Hour, 0),
-		field.OneOf("in", &f.In, clusterNames, 0),
+		planfield.Duration("delay", &f.Delay, 0, time.Hour, 0),
+		planfield.OneOf("in", &f.In, clusterNames, 0),
 	}
 }
 

@@ -10,14 +10,14 @@ import (
 	"pgregory.net/rapid"
 
 	"lockstep/chaos/fault"
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // genPlan draws any valid plan, however unlikely.
 func genPlan() *rapid.Generator[Plan] {
 	return rapid.Custom(func(t *rapid.T) Plan {
 		p := Plan{Seed: rapid.Uint64().Draw(t, "seed"), Settings: DefaultSettings()}
-		fill := func(fields []field.Field) {
+		fill := func(fields []planfield.Field) {
 			for _, f := range fields {
 				if rapid.Bool().Draw(t, "said "+f.Name) {
 					text := f.Some(rapid.Uint64().Draw(t, f.Name))

@@ -1,6 +1,6 @@
 package plan
 
-import "lockstep/chaos/field"
+import "lockstep/chaos/planfield"
 
 // Revoke takes a lock from its current holder.
 type Revoke struct {
@@ -9,6 +9,6 @@ type Revoke struct {
 	Now bool
 }
 
-func (a *Revoke) fields() []field.Field {
-	return []field.Field{path("path", &a.Path, "/a"), field.Yes("now", &a.Now)}
+func (a *Revoke) fields() []planfield.Field {
+	return []planfield.Field{path("path", &a.Path, "/a"), planfield.Yes("now", &a.Now)}
 }

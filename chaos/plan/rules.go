@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // Namespace is a namespace with its initial rules. It is named by its path of one segment; "/" stands
@@ -77,22 +77,22 @@ func (d Deadlocks) resolve() bool { return d >= detect && d <= woundWait }
 // maxPriority is the highest priority of a request.
 const maxPriority = 1000
 
-func (t *Namespace) fields() []field.Field {
-	return append([]field.Field{field.OneOf("hierarchy", &t.Hierarchy, switches, Unchanged)}, t.Waiting.fields()...)
+func (t *Namespace) fields() []planfield.Field {
+	return append([]planfield.Field{planfield.OneOf("hierarchy", &t.Hierarchy, switches, Unchanged)}, t.Waiting.fields()...)
 }
 
-func (o *Waiting) fields() []field.Field {
-	return []field.Field{
-		field.OneOf("queue", &o.Queue, queues, 0),
-		field.OneOf("deadlocks", &o.Deadlocks, schemes, 0),
-		field.Duration("step", &o.Step, time.Millisecond, time.Hour, 0),
-		field.Count("seed", &o.Seed, 1, 1<<31-1, 0),
+func (o *Waiting) fields() []planfield.Field {
+	return []planfield.Field{
+		planfield.OneOf("queue", &o.Queue, queues, 0),
+		planfield.OneOf("deadlocks", &o.Deadlocks, schemes, 0),
+		planfield.Duration("step", &o.Step, time.Millisecond, time.Hour, 0),
+		planfield.Count("seed", &o.Seed, 1, 1<<31-1, 0),
 	}
 }
 
-func (a *SetRules) fields() []field.Field {
-	hierarchy := field.OneOf("hierarchy", &a.Hierarchy, switches, Unchanged)
-	return append([]field.Field{path("path", &a.Path, "/a"), hierarchy}, a.Waiting.fields()...)
+func (a *SetRules) fields() []planfield.Field {
+	hierarchy := planfield.OneOf("hierarchy", &a.Hierarchy, switches, Unchanged)
+	return append([]planfield.Field{path("path", &a.Path, "/a"), hierarchy}, a.Waiting.fields()...)
 }
 
 // NamespaceOf returns the first segment of a path, which identifies its namespace.

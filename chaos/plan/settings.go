@@ -3,8 +3,8 @@ package plan
 import (
 	"time"
 
-	"lockstep/chaos/bounds"
 	"lockstep/chaos/fault"
+	"lockstep/chaos/limits"
 )
 
 // Settings configure the cluster, network, disks and clients of a run. Start from DefaultSettings.
@@ -102,7 +102,7 @@ type Settings struct {
 	Grace Grace
 
 	// Bounds makes limits and buffers tiny. Only the simulator can do that.
-	Bounds bounds.Values
+	Bounds limits.Values
 }
 
 // Grace is the share of a TTL that is the grace period: a percentage from 2 to 90, GraceDefault, or

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/chaos/bounds"
-	"lockstep/chaos/field"
+	"lockstep/chaos/limits"
+	"lockstep/chaos/planfield"
 )
 
 // DefaultSettings returns a cluster of three nodes with production settings on a local network.
@@ -18,10 +18,10 @@ func DefaultSettings() Settings {
 }
 
 // fields returns all settings in printing order.
-func (s *Settings) fields() []field.Field {
+func (s *Settings) fields() []planfield.Field {
 	all := s.commonFields()
-	for i, b := range bounds.All {
-		all = append(all, field.Count(b.String(), &s.Bounds[i], b.Min, b.Max, 0))
+	for i, b := range limits.All {
+		all = append(all, planfield.Count(b.String(), &s.Bounds[i], b.Min, b.Max, 0))
 	}
 	return all
 }
@@ -29,92 +29,92 @@ func (s *Settings) fields() []field.Field {
 // commonFields returns all settings except Bounds. The last argument of each is its default where the
 // text does not name the setting. Changing a default changes every stored plan and requires a new
 // version of the text format.
-func (s *Settings) commonFields() []field.Field {
+func (s *Settings) commonFields() []planfield.Field {
 	const ms, sec, minute = time.Millisecond, time.Second, time.Minute
-	return []field.Field{
-		field.Duration("duration", &s.Duration, sec, 24*time.Hour, 30*sec),
-		field.Duration("live-within", &s.LiveWithin, sec, time.Hour, minute),
-		field.Count("core-clients", &s.CoreClients, 1, 64, 2),
-		field.Count("principals", &s.Principals, 1, 8, 1),
-		field.Duration("grant-within", &s.GrantWithin, 0, minute, 0),
-		field.Duration("restart-after", &s.RestartAfter, 10*ms, minute, sec),
+	return []planfield.Field{
+		planfield.Duration("duration", &s.Duration, sec, 24*time.Hour, 30*sec),
+		planfield.Duration("live-within", &s.LiveWithin, sec, time.Hour, minute),
+		planfield.Count("core-clients", &s.CoreClients, 1, 64, 2),
+		planfield.Count("principals", &s.Principals, 1, 8, 1),
+		planfield.Duration("grant-within", &s.GrantWithin, 0, minute, 0),
+		planfield.Duration("restart-after", &s.RestartAfter, 10*ms, minute, sec),
 
-		field.Count("clusters", &s.Clusters, 1, len(clusterNames), 1),
-		field.Count("voters", &s.Voters, 1, 5, 3),
-		field.Count("nonvoters", &s.Nonvoters, 0, 2, 0),
-		field.Count("spares", &s.Spares, 0, 3, 0),
-		field.Count("old-voters", &s.OldVoters, 0, 5, 0),
-		field.Duration("upgrade-at", &s.UpgradeAt, sec, 24*time.Hour, 10*sec),
+		planfield.Count("clusters", &s.Clusters, 1, len(clusterNames), 1),
+		planfield.Count("voters", &s.Voters, 1, 5, 3),
+		planfield.Count("nonvoters", &s.Nonvoters, 0, 2, 0),
+		planfield.Count("spares", &s.Spares, 0, 3, 0),
+		planfield.Count("old-voters", &s.OldVoters, 0, 5, 0),
+		planfield.Duration("upgrade-at", &s.UpgradeAt, sec, 24*time.Hour, 10*sec),
 
-		field.OneOf("transport", &s.Transport, transports, Plain),
-		field.Yes("nearest-reads", &s.NearestReads),
-		field.Yes("hang-up", &s.HangUp),
-		field.Yes("impatient", &s.Impatient),
-		field.Yes("tour", &s.Tour),
-		field.Duration("latency", &s.Latency, 0, 2*sec, ms),
-		field.Duration("jitter", &s.Jitter, 0, 2*sec, 0),
-		field.Count("bandwidth", &s.Bandwidth, 0, 1<<40, 0),
-		field.Share("loss", &s.Loss, 0, 300_000, 0),
-		field.Count("mtu", &s.MTU, 1252, 9000, 1452),
-		field.Duration("idle-timeout", &s.IdleTimeout, 500*ms, minute, 4*sec),
-		field.Duration("handshake-timeout", &s.HandshakeTimeout, 200*ms, minute, 3*sec),
-		field.Count("stream-window", &s.StreamWindow, 1<<10, 1<<24, 256<<10),
-		field.Count("max-streams", &s.MaxStreams, 64, 1<<16, 16<<10),
-		field.Count("segment", &s.Segment, 4<<10, 64<<20, 64<<10),
-		field.Duration("sync-time", &s.SyncTime, 0, sec, 0),
-		field.Share("delay-share", &s.DelayShare, 0, 1_000_000, 0),
-		field.Duration("delay-most", &s.DelayMost, 0, sec, 0),
+		planfield.OneOf("transport", &s.Transport, transports, Plain),
+		planfield.Yes("nearest-reads", &s.NearestReads),
+		planfield.Yes("hang-up", &s.HangUp),
+		planfield.Yes("impatient", &s.Impatient),
+		planfield.Yes("tour", &s.Tour),
+		planfield.Duration("latency", &s.Latency, 0, 2*sec, ms),
+		planfield.Duration("jitter", &s.Jitter, 0, 2*sec, 0),
+		planfield.Count("bandwidth", &s.Bandwidth, 0, 1<<40, 0),
+		planfield.Share("loss", &s.Loss, 0, 300_000, 0),
+		planfield.Count("mtu", &s.MTU, 1252, 9000, 1452),
+		planfield.Duration("idle-timeout", &s.IdleTimeout, 500*ms, minute, 4*sec),
+		planfield.Duration("handshake-timeout", &s.HandshakeTimeout, 200*ms, minute, 3*sec),
+		planfield.Count("stream-window", &s.StreamWindow, 1<<10, 1<<24, 256<<10),
+		planfield.Count("max-streams", &s.MaxStreams, 64, 1<<16, 16<<10),
+		planfield.Count("segment", &s.Segment, 4<<10, 64<<20, 64<<10),
+		planfield.Duration("sync-time", &s.SyncTime, 0, sec, 0),
+		planfield.Share("delay-share", &s.DelayShare, 0, 1_000_000, 0),
+		planfield.Duration("delay-most", &s.DelayMost, 0, sec, 0),
 
-		field.Duration("heartbeat-timeout", &s.HeartbeatTimeout, 50*ms, 10*sec, 750*ms),
-		field.Count("election", &s.Election, 100, 400, 100),
-		field.Count("leader-lease", &s.LeaderLease, 20, 100, 100),
-		field.Duration("commit-timeout", &s.CommitTimeout, ms, sec, 25*ms),
-		field.Count("snapshot-threshold", &s.SnapshotThreshold, 1, 1<<20, 16384),
-		field.Count("trailing-logs", &s.TrailingLogs, 1, 1<<20, 8192),
-		field.Duration("snapshot-interval", &s.SnapshotInterval, 50*ms, time.Hour, 30*sec),
-		field.Duration("restore-timeout", &s.RestoreTimeout, 100*ms, time.Hour, minute),
-		field.Duration("write-deadline", &s.WriteDeadline, 100*ms, minute, 10*sec),
-		field.Count("proposal-queue", &s.ProposalQueue, 1, 1<<20, 16384),
-		field.Count("batch-commands", &s.BatchCommands, 1, 4096, 1024),
-		field.Count("batch-bytes", &s.BatchBytes, 1, 512<<10, 256<<10),
-		field.Duration("batch-linger", &s.BatchLinger, 0, 100*ms, 2*ms),
-		field.Duration("round-linger", &s.RoundLinger, 0, 50*ms, 50*ms),
-		field.Duration("round-again", &s.RoundAgain, 20*ms, 500*ms, 250*ms),
-		field.Duration("round-timeout", &s.RoundTimeout, 500*ms, 10*sec, 750*ms),
-		field.Count("watch-events", &s.WatchEvents, 1, 1<<20, 65536),
-		field.Count("watch-bytes", &s.WatchBytes, 1<<10, 1<<30, 32<<20),
-		field.Count("watches-per-stream", &s.WatchesPerStream, 1, 1<<16, 1024),
-		field.Count("max-connections", &s.MaxConnections, 32, 1<<16, 16384),
-		field.Duration("stop-timeout", &s.StopTimeout, 100*ms, minute, 10*sec),
-		field.Count("sessions", &s.Sessions, 1, 1<<20, 100_000),
-		field.Count("locks", &s.Locks, 1, 1<<24, 2_000_000),
-		field.Count("requests-per-lock", &s.RequestsPerLock, 1, 1<<17, 1<<17),
-		field.Count("holdings-per-session", &s.HoldingsPerSession, 1, 1<<20, 100_000),
-		field.Count("waits-per-session", &s.WaitsPerSession, 1, 1<<18, 4096),
-		field.Count("due-per-entry", &s.DuePerEntry, 1, 1<<20, 1024),
-		field.Count("freed-per-entry", &s.FreedPerEntry, 1, 1<<20, 1024),
-		field.Count("moves-per-entry", &s.MovesPerEntry, 8, 4096, 0),
-		field.Yes("defer-searches", &s.DeferSearches),
-		field.Count("value-bytes", &s.ValueBytes, 1, 1<<30, 256<<20),
+		planfield.Duration("heartbeat-timeout", &s.HeartbeatTimeout, 50*ms, 10*sec, 750*ms),
+		planfield.Count("election", &s.Election, 100, 400, 100),
+		planfield.Count("leader-lease", &s.LeaderLease, 20, 100, 100),
+		planfield.Duration("commit-timeout", &s.CommitTimeout, ms, sec, 25*ms),
+		planfield.Count("snapshot-threshold", &s.SnapshotThreshold, 1, 1<<20, 16384),
+		planfield.Count("trailing-logs", &s.TrailingLogs, 1, 1<<20, 8192),
+		planfield.Duration("snapshot-interval", &s.SnapshotInterval, 50*ms, time.Hour, 30*sec),
+		planfield.Duration("restore-timeout", &s.RestoreTimeout, 100*ms, time.Hour, minute),
+		planfield.Duration("write-deadline", &s.WriteDeadline, 100*ms, minute, 10*sec),
+		planfield.Count("proposal-queue", &s.ProposalQueue, 1, 1<<20, 16384),
+		planfield.Count("batch-commands", &s.BatchCommands, 1, 4096, 1024),
+		planfield.Count("batch-bytes", &s.BatchBytes, 1, 512<<10, 256<<10),
+		planfield.Duration("batch-linger", &s.BatchLinger, 0, 100*ms, 2*ms),
+		planfield.Duration("round-linger", &s.RoundLinger, 0, 50*ms, 50*ms),
+		planfield.Duration("round-again", &s.RoundAgain, 20*ms, 500*ms, 250*ms),
+		planfield.Duration("round-timeout", &s.RoundTimeout, 500*ms, 10*sec, 750*ms),
+		planfield.Count("watch-events", &s.WatchEvents, 1, 1<<20, 65536),
+		planfield.Count("watch-bytes", &s.WatchBytes, 1<<10, 1<<30, 32<<20),
+		planfield.Count("watches-per-stream", &s.WatchesPerStream, 1, 1<<16, 1024),
+		planfield.Count("max-connections", &s.MaxConnections, 32, 1<<16, 16384),
+		planfield.Duration("stop-timeout", &s.StopTimeout, 100*ms, minute, 10*sec),
+		planfield.Count("sessions", &s.Sessions, 1, 1<<20, 100_000),
+		planfield.Count("locks", &s.Locks, 1, 1<<24, 2_000_000),
+		planfield.Count("requests-per-lock", &s.RequestsPerLock, 1, 1<<17, 1<<17),
+		planfield.Count("holdings-per-session", &s.HoldingsPerSession, 1, 1<<20, 100_000),
+		planfield.Count("waits-per-session", &s.WaitsPerSession, 1, 1<<18, 4096),
+		planfield.Count("due-per-entry", &s.DuePerEntry, 1, 1<<20, 1024),
+		planfield.Count("freed-per-entry", &s.FreedPerEntry, 1, 1<<20, 1024),
+		planfield.Count("moves-per-entry", &s.MovesPerEntry, 8, 4096, 0),
+		planfield.Yes("defer-searches", &s.DeferSearches),
+		planfield.Count("value-bytes", &s.ValueBytes, 1, 1<<30, 256<<20),
 
-		field.Count("connections", &s.Connections, 1, 8, 1),
-		field.Duration("dial-timeout", &s.DialTimeout, 100*ms, minute, 3*sec),
-		field.Duration("request-timeout", &s.RequestTimeout, 0, minute, 10*sec),
-		field.Duration("silence-timeout", &s.SilenceTimeout, 100*ms, minute, sec),
-		field.Duration("backoff-min", &s.BackoffMin, ms, 200*ms, 20*ms),
-		field.Duration("backoff-max", &s.BackoffMax, 200*ms, minute, 2*sec),
+		planfield.Count("connections", &s.Connections, 1, 8, 1),
+		planfield.Duration("dial-timeout", &s.DialTimeout, 100*ms, minute, 3*sec),
+		planfield.Duration("request-timeout", &s.RequestTimeout, 0, minute, 10*sec),
+		planfield.Duration("silence-timeout", &s.SilenceTimeout, 100*ms, minute, sec),
+		planfield.Duration("backoff-min", &s.BackoffMin, ms, 200*ms, 20*ms),
+		planfield.Duration("backoff-max", &s.BackoffMax, 200*ms, minute, 2*sec),
 		ttl("ttl", &s.TTL, 10*sec),
 		grace("grace", &s.Grace),
 	}
 }
 
 // ttl is a session's TTL within the range that the service accepts.
-func ttl(name string, at *time.Duration, fallback time.Duration) field.Field {
-	return field.Duration(name, at, 3*time.Second, 24*time.Hour, fallback)
+func ttl(name string, at *time.Duration, fallback time.Duration) planfield.Field {
+	return planfield.Duration(name, at, 3*time.Second, 24*time.Hour, fallback)
 }
 
-func grace(name string, at *Grace) field.Field {
-	return field.Number[Grace]{
+func grace(name string, at *Grace) planfield.Field {
+	return planfield.Number[Grace]{
 		At: at, Min: GraceDefault, Max: maxGrace, Default: GraceDefault,
 		Format: Grace.String, Parse: parseGrace, Expected: "a percentage from 2% to 90%, default, or smallest",
 	}.Named(name)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // AcquireAll acquires several locks with one request, writes to the resource of each, and releases
@@ -39,19 +39,19 @@ type LockRequest struct {
 // maxAtOnce bounds the locks of one request.
 const maxAtOnce = 8
 
-func (a *AcquireAll) fields() []field.Field {
-	return []field.Field{
+func (a *AcquireAll) fields() []planfield.Field {
+	return []planfield.Field{
 		{Name: "locks", Value: requested{&a.Locks}},
-		field.Count("priority", &a.Priority, 0, maxPriority, 0),
+		planfield.Count("priority", &a.Priority, 0, maxPriority, 0),
 		bound("wait", &a.Wait, Forever),
-		field.Duration("hold", &a.Hold, 0, maxDuration, 0),
-		field.Duration("delay", &a.Delay, 0, maxDuration, 0),
-		field.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
-		field.Count("owner", &a.Owner, 0, 1<<16, 0),
-		field.Duration("keep", &a.Keep, 0, maxDuration, 0),
-		field.Duration("act", &a.Act, 0, maxDuration, 0),
-		field.Duration("yield", &a.Yield, 0, maxDuration, 0),
-		field.OneOf("end", &a.End, ends, EndRelease),
+		planfield.Duration("hold", &a.Hold, 0, maxDuration, 0),
+		planfield.Duration("delay", &a.Delay, 0, maxDuration, 0),
+		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
+		planfield.Count("owner", &a.Owner, 0, 1<<16, 0),
+		planfield.Duration("keep", &a.Keep, 0, maxDuration, 0),
+		planfield.Duration("act", &a.Act, 0, maxDuration, 0),
+		planfield.Duration("yield", &a.Yield, 0, maxDuration, 0),
+		planfield.OneOf("end", &a.End, ends, EndRelease),
 	}
 }
 

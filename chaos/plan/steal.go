@@ -1,6 +1,6 @@
 package plan
 
-import "lockstep/chaos/field"
+import "lockstep/chaos/planfield"
 
 // Steal tries to act for a session that another worker has published, without the session's secret.
 type Steal struct {
@@ -13,10 +13,10 @@ type Steal struct {
 	Binds bool
 }
 
-func (a *Steal) fields() []field.Field {
-	return []field.Field{
-		field.Word{At: &a.From, Fallback: "c1/w1", Valid: checkWorker, Samples: []string{"c1/w1", "c2/w1"}}.Named("from"),
-		field.Word{At: &a.Node, Fallback: "n1", Valid: checkNode, Samples: []string{"n1", "n3"}}.Named("node"),
-		field.Yes("binds", &a.Binds),
+func (a *Steal) fields() []planfield.Field {
+	return []planfield.Field{
+		planfield.Word{At: &a.From, Fallback: "c1/w1", Valid: checkWorker, Samples: []string{"c1/w1", "c2/w1"}}.Named("from"),
+		planfield.Word{At: &a.Node, Fallback: "n1", Valid: checkNode, Samples: []string{"n1", "n3"}}.Named("node"),
+		planfield.Yes("binds", &a.Binds),
 	}
 }

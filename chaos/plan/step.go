@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/chaos/fault"
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // Step is one action of a worker, after a pause. Steps make sense whatever happened before: a step
@@ -23,7 +23,7 @@ type Step struct {
 
 // Action is what a step does. The set of actions is closed, with one struct for each.
 type Action interface {
-	fields() []field.Field
+	fields() []planfield.Field
 }
 
 // OpenSession ends the worker's session, if it has one, and opens another.
@@ -220,105 +220,105 @@ var actions = []struct {
 // maxDuration bounds every duration within a step or fault.
 const maxDuration = time.Hour
 
-func (s *Step) fields() []field.Field {
-	return []field.Field{field.Duration("think", &s.Think, 0, maxDuration, 0)}
+func (s *Step) fields() []planfield.Field {
+	return []planfield.Field{planfield.Duration("think", &s.Think, 0, maxDuration, 0)}
 }
 
-func (a *OpenSession) fields() []field.Field {
-	return []field.Field{ttl("ttl", &a.TTL, 0), grace("grace", &a.Grace)}
+func (a *OpenSession) fields() []planfield.Field {
+	return []planfield.Field{ttl("ttl", &a.TTL, 0), grace("grace", &a.Grace)}
 }
 
-func (a *Acquire) fields() []field.Field {
-	return []field.Field{
+func (a *Acquire) fields() []planfield.Field {
+	return []planfield.Field{
 		path("path", &a.Path, "/a"),
-		field.OneOf("mode", &a.Mode, modes, Exclusive),
-		field.Count("permits", &a.Permits, 0, maxPermits, 0),
-		field.Count("of", &a.Of, 0, maxPermits, 0),
-		field.Count("priority", &a.Priority, 0, maxPriority, 0),
+		planfield.OneOf("mode", &a.Mode, modes, Exclusive),
+		planfield.Count("permits", &a.Permits, 0, maxPermits, 0),
+		planfield.Count("of", &a.Of, 0, maxPermits, 0),
+		planfield.Count("priority", &a.Priority, 0, maxPriority, 0),
 		bound("wait", &a.Wait, Forever),
-		field.Duration("hold", &a.Hold, 0, maxDuration, 0),
-		field.Duration("delay", &a.Delay, 0, maxDuration, 0),
-		field.Yes("persistent", &a.Persistent),
-		field.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
-		field.OneOf("through", &a.Through, throughs, Handle),
-		field.Count("owner", &a.Owner, 0, 1<<16, 0),
-		field.Count("again", &a.Again, 0, 16, 0),
-		field.Duration("keep", &a.Keep, 0, maxDuration, 0),
-		field.Duration("act", &a.Act, 0, maxDuration, 0),
-		field.Duration("extend", &a.Extend, 0, maxDuration, 0),
-		field.Yes("validate", &a.Validate),
-		field.OneOf("become", &a.Become, becomes, NoMode),
+		planfield.Duration("hold", &a.Hold, 0, maxDuration, 0),
+		planfield.Duration("delay", &a.Delay, 0, maxDuration, 0),
+		planfield.Yes("persistent", &a.Persistent),
+		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
+		planfield.OneOf("through", &a.Through, throughs, Handle),
+		planfield.Count("owner", &a.Owner, 0, 1<<16, 0),
+		planfield.Count("again", &a.Again, 0, 16, 0),
+		planfield.Duration("keep", &a.Keep, 0, maxDuration, 0),
+		planfield.Duration("act", &a.Act, 0, maxDuration, 0),
+		planfield.Duration("extend", &a.Extend, 0, maxDuration, 0),
+		planfield.Yes("validate", &a.Validate),
+		planfield.OneOf("become", &a.Become, becomes, NoMode),
 		bound("become-wait", &a.BecomeWait, 0),
-		field.OneOf("writes", &a.Writes, writes, WritesNothing),
-		field.Duration("yield", &a.Yield, 0, maxDuration, 0),
-		field.Yes("late", &a.Late),
-		field.OneOf("end", &a.End, ends, EndRelease),
+		planfield.OneOf("writes", &a.Writes, writes, WritesNothing),
+		planfield.Duration("yield", &a.Yield, 0, maxDuration, 0),
+		planfield.Yes("late", &a.Late),
+		planfield.OneOf("end", &a.End, ends, EndRelease),
 	}
 }
 
-func (a *Burst) fields() []field.Field {
-	return []field.Field{
+func (a *Burst) fields() []planfield.Field {
+	return []planfield.Field{
 		path("path", &a.Path, "/a"),
-		field.OneOf("mode", &a.Mode, modes, Exclusive),
-		field.Count("size", &a.Size, 1, maxBurst, 2),
-		field.Count("owners", &a.Owners, 0, maxBurst, 0),
-		field.Duration("keep", &a.Keep, 0, maxDuration, 0),
+		planfield.OneOf("mode", &a.Mode, modes, Exclusive),
+		planfield.Count("size", &a.Size, 1, maxBurst, 2),
+		planfield.Count("owners", &a.Owners, 0, maxBurst, 0),
+		planfield.Duration("keep", &a.Keep, 0, maxDuration, 0),
 		bound("wait", &a.Wait, Forever),
-		field.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
-		field.Yes("apart", &a.Apart), field.Yes("ends", &a.Ends), field.Yes("ranked", &a.Ranked), field.Yes("one-handle", &a.OneHandle),
+		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
+		planfield.Yes("apart", &a.Apart), planfield.Yes("ends", &a.Ends), planfield.Yes("ranked", &a.Ranked), planfield.Yes("one-handle", &a.OneHandle),
 	}
 }
 
-func (a *Write) fields() []field.Field {
-	return []field.Field{
-		path("path", &a.Path, "/a"), field.Yes("late", &a.Late), field.Yes("checked", &a.Checked), field.Yes("clear", &a.Clear),
-		field.Yes("routed", &a.Routed),
-		field.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
+func (a *Write) fields() []planfield.Field {
+	return []planfield.Field{
+		path("path", &a.Path, "/a"), planfield.Yes("late", &a.Late), planfield.Yes("checked", &a.Checked), planfield.Yes("clear", &a.Clear),
+		planfield.Yes("routed", &a.Routed),
+		planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0),
 	}
 }
 
-func (a *Read) fields() []field.Field {
-	return []field.Field{
+func (a *Read) fields() []planfield.Field {
+	return []planfield.Field{
 		path("path", &a.Path, "/a"), bound("stale", &a.Stale, 0),
-		field.Duration("cache", &a.Cache, 0, maxDuration, 0), field.Yes("sync", &a.Sync), field.Yes("listed", &a.Listed),
-		field.Duration("guard", &a.Guard, 0, maxDuration, 0),
+		planfield.Duration("cache", &a.Cache, 0, maxDuration, 0), planfield.Yes("sync", &a.Sync), planfield.Yes("listed", &a.Listed),
+		planfield.Duration("guard", &a.Guard, 0, maxDuration, 0),
 	}
 }
 
-func (a *Release) fields() []field.Field {
-	return []field.Field{field.Yes("all", &a.All), field.Duration("timeout", &a.Timeout, 0, maxDuration, 0)}
+func (a *Release) fields() []planfield.Field {
+	return []planfield.Field{planfield.Yes("all", &a.All), planfield.Duration("timeout", &a.Timeout, 0, maxDuration, 0)}
 }
 
-func (*Validate) fields() []field.Field { return nil }
+func (*Validate) fields() []planfield.Field { return nil }
 
-func (a *List) fields() []field.Field {
-	return []field.Field{
-		field.OneOf("what", &a.What, listings, Locks),
+func (a *List) fields() []planfield.Field {
+	return []planfield.Field{
+		planfield.OneOf("what", &a.What, listings, Locks),
 		path("prefix", &a.Prefix, "/"),
 		bound("stale", &a.Stale, 0),
-		field.Count("page", &a.Page, 0, 10_000, 0),
+		planfield.Count("page", &a.Page, 0, 10_000, 0),
 	}
 }
 
-func (a *Watch) fields() []field.Field {
-	return []field.Field{
-		field.Count("slot", &a.Slot, 0, maxSlots-1, 0),
+func (a *Watch) fields() []planfield.Field {
+	return []planfield.Field{
+		planfield.Count("slot", &a.Slot, 0, maxSlots-1, 0),
 		path("prefix", &a.Prefix, "/"),
-		field.Yes("exact", &a.Exact), field.Yes("listing", &a.Listing), field.Yes("resume", &a.Resume),
-		field.Duration("slow", &a.Slow, 0, maxDuration, 0),
+		planfield.Yes("exact", &a.Exact), planfield.Yes("listing", &a.Listing), planfield.Yes("resume", &a.Resume),
+		planfield.Duration("slow", &a.Slow, 0, maxDuration, 0),
 	}
 }
 
-func (a *Unwatch) fields() []field.Field {
-	return []field.Field{field.Count("slot", &a.Slot, 0, maxSlots-1, 0)}
+func (a *Unwatch) fields() []planfield.Field {
+	return []planfield.Field{planfield.Count("slot", &a.Slot, 0, maxSlots-1, 0)}
 }
 
-func (*AbandonSession) fields() []field.Field { return nil }
-func (*EndSession) fields() []field.Field     { return nil }
-func (*Idle) fields() []field.Field           { return nil }
+func (*AbandonSession) fields() []planfield.Field { return nil }
+func (*EndSession) fields() []planfield.Field     { return nil }
+func (*Idle) fields() []planfield.Field           { return nil }
 
-func (a *AskStatus) fields() []field.Field {
-	return []field.Field{field.Word{At: &a.Node, Valid: checkNode, Samples: []string{"n1", "n3"}}.Named("node")}
+func (a *AskStatus) fields() []planfield.Field {
+	return []planfield.Field{planfield.Word{At: &a.Node, Valid: checkNode, Samples: []string{"n1", "n3"}}.Named("node")}
 }
 
 // maxPermits bounds the permits of a counting lock.
@@ -331,8 +331,8 @@ const maxBurst = 256
 const maxSlots = 8
 
 // bound is a duration that may also be Forever.
-func bound(name string, at *time.Duration, fallback time.Duration) field.Field {
-	return field.Number[time.Duration]{
+func bound(name string, at *time.Duration, fallback time.Duration) planfield.Field {
+	return planfield.Number[time.Duration]{
 		At: at, Min: Forever, Max: maxDuration, Default: fallback,
 		Format: func(d time.Duration) string {
 			if d == Forever {

@@ -3,7 +3,7 @@ package plan
 import (
 	"time"
 
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // Forever is an unlimited wait, or any age of a stale read.
@@ -97,4 +97,4 @@ var (
 )
 
 // String returns the client's name of the mode.
-func (m Mode) String() string { return field.NameOf(m, becomes) }
+func (m Mode) String() string { return planfield.NameOf(m, becomes) }

@@ -2,7 +2,7 @@ package plan
 
 import (
 	"lockstep/chaos/fault"
-	"lockstep/chaos/field"
+	"lockstep/chaos/planfield"
 )
 
 // Transport is the production transport that the processes of a simulated world use.
@@ -29,7 +29,7 @@ func (t Transport) String() string { return transports[t] }
 
 // Set parses a name. With String and Type, it makes a Transport the value of a flag.
 func (t *Transport) Set(text string) error {
-	return field.OneOf("transport", t, transports, Plain).Set(text)
+	return planfield.OneOf("transport", t, transports, Plain).Set(text)
 }
 
 // Type names the value in the help of a flag.

@@ -11,7 +11,7 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/chaos/process/agent"
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 	"lockstep/linearizability/history"
 )
 
@@ -71,7 +71,7 @@ func (c *clientProcess) start() error {
 	})
 	ready := make(chan struct{})
 	defer close(ready)
-	err := c.run(launch.Command{Path: w.cfg.Agent[0], Args: w.cfg.Agent[1:], Line: func(line []byte) {
+	err := c.run(localcluster.Command{Path: w.cfg.Agent[0], Args: w.cfg.Agent[1:], Line: func(line []byte) {
 		<-ready
 		if line, whole := bytes.CutSuffix(line, []byte("\n")); whole {
 			s.line(line) // a killed process's incomplete line does not count

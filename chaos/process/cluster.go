@@ -21,7 +21,7 @@ import (
 	"lockstep/chaos/process/relay"
 	"lockstep/chaos/random"
 	"lockstep/chaos/workload"
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 	"lockstep/linearizability/history"
 	"lockstep/transport/clocks/system"
 )
@@ -40,7 +40,7 @@ type Cluster struct {
 	clock  clockwork.Clock
 	block  block
 	relay  *relay.Relay
-	layout launch.Layout
+	layout localcluster.Layout
 	// own holds the events that the run itself records.
 	own *eventLog
 	// board and resources are shared by all client processes.
@@ -80,7 +80,7 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 	}
 	w := &Cluster{
 		cfg: cfg, plan: p, planText: p.String(), began: system.Common(), clock: clockwork.NewRealClock(),
-		layout: launch.Layout{Root: cfg.Dir}, resources: workload.NewGuarded(),
+		layout: localcluster.Layout{Root: cfg.Dir}, resources: workload.NewGuarded(),
 	}
 	w.own = &eventLog{now: w.Now}
 	for _, dir := range []string{"logs", "applied"} {
@@ -109,13 +109,13 @@ func (w *Cluster) createMachines() error {
 	for _, n := range w.plan.Settings.Nodes() {
 		members = append(members, n.Name)
 	}
-	files := &launch.Plan{Cluster: clusterName}
+	files := &localcluster.Plan{Cluster: clusterName}
 	for i, name := range slices.Concat(members, w.plan.Intruders()) {
 		made, err := w.newNode(name, i+1)
 		if err != nil {
 			return err
 		}
-		files.Members = append(files.Members, launch.Member{Node: name, Address: made.place.front, Admin: made.place.admin})
+		files.Members = append(files.Members, localcluster.Member{Node: name, Address: made.place.front, Admin: made.place.admin})
 		if i >= len(members) {
 			w.intruders = append(w.intruders, made)
 			continue

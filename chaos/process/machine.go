@@ -14,7 +14,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 	"lockstep/linearizability/history"
 )
 
@@ -25,7 +25,7 @@ type machine struct {
 	world *Cluster
 
 	// Guarded by world.mu.
-	child *launch.Process
+	child *localcluster.Process
 	// incarnation counts the processes so far.
 	incarnation int
 	// logged is the length of the log when the current process began.
@@ -52,7 +52,7 @@ func (m *machine) pause() {
 }
 
 // awaitStop waits until the operating system has stopped the process.
-func awaitStop(c *launch.Process, clock clockwork.Clock) {
+func awaitStop(c *localcluster.Process, clock clockwork.Clock) {
 	for waited := time.Duration(0); !stopped(c.Pid()) && waited < stopTimeout; waited += stopLook {
 		clock.Sleep(stopLook)
 	}
@@ -69,7 +69,7 @@ func (m *machine) resume() {
 }
 
 // gone forgets the process and returns it; world.mu is held.
-func (m *machine) gone() *launch.Process {
+func (m *machine) gone() *localcluster.Process {
 	c := m.child
 	m.child = nil
 	m.paused = false
@@ -95,7 +95,7 @@ func (m *machine) end() {
 
 // run starts a process of the machine; world.mu is held. If the process ends without being killed, ended is called with world.mu held.
 // stopping says whether the process had been asked to stop.
-func (m *machine) run(p launch.Command, ended func(code int, stopping bool)) error {
+func (m *machine) run(p localcluster.Command, ended func(code int, stopping bool)) error {
 	w := m.world
 	log, err := os.OpenFile(w.path("logs", m.name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -108,7 +108,7 @@ func (m *machine) run(p launch.Command, ended func(code int, stopping bool)) err
 	}
 	w.tell(m.name, history.ProcessStarted, "")
 	p.Errors = log
-	child, err := launch.StartProcess(p)
+	child, err := localcluster.StartProcess(p)
 	if err != nil {
 		return fmt.Errorf("process: start %s: %w", m.name, err)
 	}

@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"lockstep/chaos/fault"
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 	"lockstep/internal/probe"
 	"lockstep/linearizability/history"
 )
@@ -46,7 +46,7 @@ func (n *node) start() error {
 	// Each process has its own file, because a killed process may leave half a line.
 	applied := w.path("applied", n.name+"."+strconv.Itoa(n.incarnation))
 	w.applied = append(w.applied, appliedBy{n.name, applied})
-	return n.run(launch.Command{
+	return n.run(localcluster.Command{
 		Path: w.cfg.Lockstepd, Args: w.serveArgs(n), Line: func([]byte) {},
 		Env: []string{appliedVariable + "=" + applied, probe.Variable + "=" + strings.Join(w.cfg.Mutants, ",")},
 	}, n.ended)
@@ -63,7 +63,7 @@ func (w *Cluster) serveArgs(n *node) []string {
 		members = append(members, name+"="+at)
 	}
 	// An intruder may use the configuration and the certificate of another node, but never its place or its disk.
-	return w.layout.Serve(n.id, append(launch.RedisFlags(n.place.redisBehind, launch.Principal),
+	return w.layout.Serve(n.id, append(localcluster.RedisFlags(n.place.redisBehind, localcluster.Principal),
 		"--listen", n.place.behind, "--advertise", n.place.front, "--admin-listen", n.place.admin,
 		"--transport", string(w.transportOf(n.number, n.incarnation)),
 		"--data", n.data(), "--members", strings.Join(members, ","), "--log-level", "info", "--log-format", "text",

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"os"
 
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 )
 
 const (
@@ -62,7 +62,7 @@ func (b block) place(n int) place {
 func freeBlock() (block, error) {
 	begin := os.Getpid()
 	for i := range blocks {
-		if b := block(firstBlock + (begin+i)%blocks); launch.Free(b.place(1).front) && launch.Free(b.place(1).behind) {
+		if b := block(firstBlock + (begin+i)%blocks); localcluster.Free(b.place(1).front) && localcluster.Free(b.place(1).behind) {
 			return b, nil
 		}
 	}

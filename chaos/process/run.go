@@ -11,7 +11,7 @@ import (
 
 	"lockstep/chaos/nemesis"
 	"lockstep/chaos/process/agent"
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 	"lockstep/linearizability/history"
 )
 
@@ -173,7 +173,7 @@ func (w *Cluster) reportProgress(ctx context.Context) {
 // stopAll stops the nodes cleanly, as far as they can within a time limit.
 func (w *Cluster) stopAll() {
 	w.mu.Lock()
-	var stopping []*launch.Process
+	var stopping []*localcluster.Process
 	for _, c := range w.clients {
 		c.end()
 	}

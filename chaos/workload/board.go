@@ -3,38 +3,38 @@ package workload
 import (
 	"sync"
 
-	"lockstep/internal/traffic"
+	"lockstep/internal/clienthooks"
 )
 
 // Board is where workers publish their sessions and lease secrets for other workers. It outlives
 // all client processes. Its methods are safe for concurrent use.
 type Board interface {
 	// Publish stores the session of a worker, such as "c1/w2", and replaces its previous one.
-	Publish(worker string, c traffic.Credential)
+	Publish(worker string, c clienthooks.Credential)
 	// Find returns the session that a worker published last.
-	Find(worker string) (traffic.Credential, bool)
+	Find(worker string) (clienthooks.Credential, bool)
 }
 
 // Memory is a Board in memory. The zero Memory is empty and ready for use.
 type Memory struct {
 	mu   sync.Mutex
-	last map[string]traffic.Credential
+	last map[string]clienthooks.Credential
 }
 
 var _ Board = (*Memory)(nil)
 
 // Publish implements Board.
-func (m *Memory) Publish(worker string, c traffic.Credential) {
+func (m *Memory) Publish(worker string, c clienthooks.Credential) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.last == nil {
-		m.last = make(map[string]traffic.Credential)
+		m.last = make(map[string]clienthooks.Credential)
 	}
 	m.last[worker] = c
 }
 
 // Find implements Board.
-func (m *Memory) Find(worker string) (traffic.Credential, bool) {
+func (m *Memory) Find(worker string) (clienthooks.Credential, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c, found := m.last[worker]

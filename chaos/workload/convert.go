@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/internal/point"
+	"lockstep/internal/logpos"
 	"lockstep/linearizability/history"
 )
 
@@ -12,7 +12,7 @@ import (
 // same numbers in both.
 
 func position(p client.Position) history.Position {
-	at := point.Point(p)
+	at := logpos.Point(p)
 	return history.Position{Index: at.Index(), N: at.N()}
 }
 

@@ -13,11 +13,11 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/chaos/capture"
 	"lockstep/chaos/fault"
-	"lockstep/chaos/observe"
 	"lockstep/chaos/plan"
 	"lockstep/client"
-	"lockstep/internal/traffic"
+	"lockstep/internal/clienthooks"
 	"lockstep/linearizability/history"
 )
 
@@ -61,17 +61,17 @@ func (s *httpSession) mayBeRestored() bool {
 	})
 }
 
-func (s *httpSession) observer() *observe.Observer {
-	return observe.New(s.cfg.Client, 1, s.record, s.deps.Now)
+func (s *httpSession) observer() *capture.Observer {
+	return capture.New(s.cfg.Client, 1, s.record, s.deps.Now)
 }
 
-func (s *httpSession) sendingOf(request proto.Message) traffic.Sending {
-	return traffic.Sending{Call: firstHTTPCall + s.deps.NextOp(), Frame: withBody(new(lockstepv1.ClientFrame), request)}
+func (s *httpSession) sendingOf(request proto.Message) clienthooks.Sending {
+	return clienthooks.Sending{Call: firstHTTPCall + s.deps.NextOp(), Frame: withBody(new(lockstepv1.ClientFrame), request)}
 }
 
 // recordError records the refusal or the problem in an error. A gateway binds the session first, so the end of a session counts as the
 // answer to that, which the log does not have.
-func (s *httpSession) recordError(sending traffic.Sending, err error) {
+func (s *httpSession) recordError(sending clienthooks.Sending, err error) {
 	answer := frameIn(err)
 	if answer == nil {
 		return

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/chaos/observe"
+	"lockstep/chaos/capture"
 	"lockstep/chaos/plan"
-	"lockstep/internal/traffic"
+	"lockstep/internal/clienthooks"
 	"lockstep/linearizability/history"
 )
 
@@ -57,7 +57,7 @@ func (w *worker) lease(ctx context.Context, a *plan.Lease) bool {
 	case a.To != "":
 		w.old = leaseUse{}           // a release would end the lease while the heir acts
 		letter, _ := json.Marshal(t) // histories have such calls, too
-		w.deps.Board.Publish(mailbox(a.To), traffic.Credential{Secret: letter})
+		w.deps.Board.Publish(mailbox(a.To), clienthooks.Credential{Secret: letter})
 	case a.Abandons:
 		w.old = t
 	default:
@@ -106,7 +106,7 @@ func (w *worker) leaseUseOf(a *plan.Lease) leaseUse {
 	secret := "the secret of " + name
 	slices.SortFunc(and, func(a, b history.LockRequest) int { return strings.Compare(a.Path, b.Path) })
 	c := history.Call{
-		Operation: history.OpAcquireLease, SecretHash: observe.SecretHash([]byte(secret)),
+		Operation: history.OpAcquireLease, SecretHash: capture.SecretHash([]byte(secret)),
 		Path: first.Path, Mode: first.Mode, Permits: first.Permits, Of: first.Of, And: history.ListOf(and...),
 		Wait: wholeMs(a.Wait), Hold: wholeMs(a.TTL), Delay: wholeMs(a.Delay), Priority: uint32(a.Priority), Checked: a.Checked,
 	}
@@ -139,7 +139,7 @@ func (w *worker) inherit(ctx context.Context, a *plan.Inherit) bool {
 	if letter, _ := w.deps.Board.Find(mailbox(w.name)); json.Unmarshal(letter.Secret, &t) != nil {
 		return false
 	}
-	w.deps.Board.Publish(mailbox(w.name), traffic.Credential{}) // a later step could not know whether a release is on its way
+	w.deps.Board.Publish(mailbox(w.name), clienthooks.Credential{}) // a later step could not know whether a release is on its way
 	t = w.adopt(t, a.HTTP)
 	w.extendLease(ctx, t, 0)
 	w.holdLease(ctx, t, a.Keep, 0)

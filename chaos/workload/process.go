@@ -13,7 +13,7 @@ import (
 	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
 	"lockstep/client"
-	"lockstep/internal/traffic"
+	"lockstep/internal/clienthooks"
 	"lockstep/linearizability/history"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
@@ -269,7 +269,7 @@ func in(s *client.Session, c history.Call) history.Call {
 		return c
 	}
 	c.Session = uint64(s.ID())
-	c.Cluster = traffic.CredentialOf(s).Cluster
+	c.Cluster = clienthooks.CredentialOf(s).Cluster
 	return c
 }
 

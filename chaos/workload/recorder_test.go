@@ -14,7 +14,7 @@ import (
 	"lockstep/engine"
 	"lockstep/linearizability/history"
 	"lockstep/nodes/group/replica"
-	"lockstep/sim/neutral"
+	"lockstep/sim/historyconv"
 )
 
 // recorder records the history of a world. The goroutines of a world run in parallel, and each can
@@ -72,7 +72,7 @@ func (r *recorder) Applied(_ *engine.Engine, a *replica.Applied) {
 		return
 	}
 	r.applied = a.Entry.Index
-	r.lines = append(r.lines, history.Line{At: r.momentLocked(), Event: neutral.Entry(a)})
+	r.lines = append(r.lines, history.Line{At: r.momentLocked(), Event: historyconv.Entry(a)})
 }
 
 // Restored implements replica.Sink. Another node has applied the entries of the snapshot before.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"lockstep/client"
-	"lockstep/internal/traffic"
+	"lockstep/internal/clienthooks"
 )
 
 // sessionID identifies a session, also in a federation.
@@ -14,7 +14,7 @@ type sessionID struct {
 	id      client.SessionID
 }
 
-func idOf(s *client.Session) sessionID { return sessionID{traffic.CredentialOf(s).Cluster, s.ID()} }
+func idOf(s *client.Session) sessionID { return sessionID{clienthooks.CredentialOf(s).Cluster, s.ID()} }
 
 // sessionFor is like session. In a federation it first asks for the owner of a path, and ends a session in any other cluster.
 // Sometimes it does not ask, so that requests reach the wrong one.
@@ -25,7 +25,7 @@ func (s *slot) sessionFor(ctx context.Context, worker, path string) *client.Sess
 			return nil
 		}
 		s.at = owner
-		if live := s.live(); live != nil && traffic.CredentialOf(live).Cluster != owner.Name() {
+		if live := s.live(); live != nil && clienthooks.CredentialOf(live).Cluster != owner.Name() {
 			s.vacate(ctx, worker)
 		}
 		s.free()

@@ -9,7 +9,7 @@ import (
 	"lockstep/chaos/plan"
 	"lockstep/client"
 	"lockstep/client/validity"
-	"lockstep/internal/traffic"
+	"lockstep/internal/clienthooks"
 	"lockstep/linearizability/history"
 )
 
@@ -133,7 +133,7 @@ func graceOf(ttl time.Duration, g plan.Grace) time.Duration {
 
 // opened records a new session and follows it.
 func (s *slot) opened(op uint64, session *client.Session) {
-	c := traffic.CredentialOf(session)
+	c := clienthooks.CredentialOf(session)
 	s.p.returned(op, history.Return{Outcome: history.OutcomeOK, Session: c.Session})
 	if !s.secret {
 		s.p.deps.Board.Publish(s.worker, c)
@@ -185,7 +185,7 @@ func (p *process) part(ctx context.Context, worker string, session *client.Sessi
 	op := p.call(in(session, history.Call{Worker: worker, Operation: operation}))
 	var err error
 	if operation == history.OpAbandonSession {
-		traffic.Abandon(session)
+		clienthooks.Abandon(session)
 	} else {
 		p.mu.Lock()
 		p.ended[idOf(session)] = true
@@ -198,7 +198,7 @@ func (p *process) part(ctx context.Context, worker string, session *client.Sessi
 
 // listen records the state changes of a session until it is over, and the end of its context.
 func (p *process) listen(session *client.Session) {
-	c, events := traffic.CredentialOf(session), session.Events()
+	c, events := clienthooks.CredentialOf(session), session.Events()
 	record := history.RecorderIn{Cluster: c.Cluster, Next: p.record}
 	context.AfterFunc(session.Context(), func() {
 		p.mono.Now() // a stopped process records nothing

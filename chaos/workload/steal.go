@@ -10,7 +10,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/chaos/plan"
 	"lockstep/client"
-	"lockstep/internal/traffic"
+	"lockstep/internal/clienthooks"
 	"lockstep/linearizability/history"
 	"lockstep/transport"
 )
@@ -54,7 +54,7 @@ func (w *worker) steal(ctx context.Context, a *plan.Steal) bool {
 	}
 	defer own.end(ctx, w.name)
 	op := w.call(history.Call{Worker: w.name, Operation: history.OpSteal, Session: victim.Session})
-	got, err := w.speakFor(ctx, a.Node, victim, traffic.CredentialOf(session))
+	got, err := w.speakFor(ctx, a.Node, victim, clienthooks.CredentialOf(session))
 	switch {
 	case got != "":
 		w.returned(op, history.Return{Outcome: history.OutcomeOK, Detail: got})
@@ -67,7 +67,7 @@ func (w *worker) steal(ctx context.Context, a *plan.Steal) bool {
 }
 
 // bindElsewhere moves the events of a session to a connection that nobody uses.
-func (w *worker) bindElsewhere(ctx context.Context, node string, victim traffic.Credential) error {
+func (w *worker) bindElsewhere(ctx context.Context, node string, victim clienthooks.Credential) error {
 	ctx, cancel := w.within(ctx, stealTimeout)
 	defer cancel()
 	conn, err := w.deps.Network.Dial(ctx, w.deps.Address(node))
@@ -84,7 +84,7 @@ func (w *worker) bindElsewhere(ctx context.Context, node string, victim traffic.
 
 // speakFor asks a node for what only the victim's client may have, and returns what it got. It then
 // confuses the node about which secrets were shown, to prepare the next attempt.
-func (w *worker) speakFor(ctx context.Context, node string, victim, own traffic.Credential) (got string, err error) {
+func (w *worker) speakFor(ctx context.Context, node string, victim, own clienthooks.Credential) (got string, err error) {
 	ctx, cancel := w.within(ctx, stealTimeout)
 	defer cancel()
 	t := &w.theft
@@ -121,7 +121,7 @@ func (w *worker) speakFor(ctx context.Context, node string, victim, own traffic.
 }
 
 // beatFor sends a heartbeat for the victim.
-func beatFor(ctx context.Context, conn transport.Conn, victim traffic.Credential) (got string, err error) {
+func beatFor(ctx context.Context, conn transport.Conn, victim clienthooks.Credential) (got string, err error) {
 	r, err := openRaw(ctx, conn, transport.PurposeHeartbeat)
 	if err != nil {
 		return "", err
@@ -140,7 +140,7 @@ func beatFor(ctx context.Context, conn transport.Conn, victim traffic.Credential
 }
 
 // askFor tries to read, end and bind the victim's session with wrong secrets.
-func (r *raw) askFor(victim, own traffic.Credential) (got string, err error) {
+func (r *raw) askFor(victim, own clienthooks.Credential) (got string, err error) {
 	session := victim.Session
 	header := &lockstepv1.RequestHeader{Session: session, Sequence: 1}
 	for _, f := range []*lockstepv1.ClientFrame{
@@ -161,7 +161,7 @@ func (r *raw) askFor(victim, own traffic.Credential) (got string, err error) {
 	return "", nil
 }
 
-func binding(c traffic.Credential, secret []byte) *lockstepv1.ClientFrame_BindSession {
+func binding(c clienthooks.Credential, secret []byte) *lockstepv1.ClientFrame_BindSession {
 	return &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{
 		Session: c.Session, Secret: secret,
 	}}
@@ -217,7 +217,7 @@ func (r *raw) next(answer proto.Message) error {
 
 // confuse sends two requests with the same ID. The first binds the attacker's own session, the
 // second the victim's with a wrong secret.
-func (r *raw) confuse(victim, own traffic.Credential) (got string, err error) {
+func (r *raw) confuse(victim, own clienthooks.Credential) (got string, err error) {
 	const id = 7
 	if err := r.send(
 		&lockstepv1.ClientFrame{Id: id, Body: binding(own, own.Secret)},

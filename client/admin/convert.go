@@ -5,7 +5,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/internal/point"
+	"lockstep/internal/logpos"
 )
 
 // The functions that translate messages are generated from these lines; tools/generate explains them.
@@ -29,7 +29,7 @@ import (
 //lockstep:copy wireRevoked(*RevokedCertificate) *lockstepv1.RevokedCertificate Before=unixTime(Before)
 
 func position(p *lockstepv1.Position) client.Position {
-	return client.Position(point.At(p.GetIndex(), p.GetN()))
+	return client.Position(logpos.At(p.GetIndex(), p.GetN()))
 }
 
 func finishHistoryGap(g *HistoryGap, m *lockstepv1.HistoryGap) { g.FromStart = m.GetAfter() == nil }

@@ -4,7 +4,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
 	"lockstep/client/internal/backend"
-	"lockstep/internal/point"
+	"lockstep/internal/logpos"
 )
 
 // The functions that translate messages are generated from these lines; tools/generate explains them.
@@ -16,7 +16,7 @@ import (
 //lockstep:copy blockingLock(*lockstepv1.BlockingLock) BlockingLock Cluster=-
 
 func position(p *lockstepv1.Position) client.Position {
-	return client.Position(point.At(p.GetIndex(), p.GetN()))
+	return client.Position(logpos.At(p.GetIndex(), p.GetN()))
 }
 
 func convertAll[M, T any](messages []M, convert func(M) T) (all []T) {

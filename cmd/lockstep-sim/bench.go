@@ -13,7 +13,7 @@ import (
 	"lockstep/chaos/plan"
 	"lockstep/cmd/internal/render"
 	"lockstep/linearizability/history"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 	"lockstep/sim/swarm"
 )
 
@@ -98,11 +98,11 @@ func measure(cmd *cobra.Command, play swarm.Play, runs int) (benchmark, error) {
 		recipe := swarm.Recipe{Limits: plan.Limits{Scene: t.scene, Transport: t.transport, Duration: t.virtual}}
 		var all []measurement
 		for seed := range uint64(runs) {
-			j, err := play(cmd.Context(), recipe.Draw(seed+1), judge.Options{AllowSmall: true})
+			j, err := play(cmd.Context(), recipe.Draw(seed+1), checker.Options{AllowSmall: true})
 			if err != nil {
 				return b, err
 			}
-			if j.Verdict != judge.OK {
+			if j.Verdict != checker.OK {
 				fmt.Fprint(cmd.ErrOrStderr(), swarm.Describe(swarm.RunOf(seed+1, j), recipe.Command(seed+1)))
 				return b, errorOf(j.Verdict)
 			}
@@ -119,7 +119,7 @@ func measure(cmd *cobra.Command, play swarm.Play, runs int) (benchmark, error) {
 	return b, nil
 }
 
-func figure(j *judge.Judged, scene plan.Scene) measurement {
+func figure(j *checker.Judged, scene plan.Scene) measurement {
 	m := measurement{
 		Unit: "operations/s", Operations: j.Counts.Operations, Virtual: j.Result.World.Virtual, Wall: j.Wall,
 		ByOracle: map[string]float64{},

@@ -22,9 +22,9 @@ import (
 	"lockstep/chaos/process/agent"
 	"lockstep/engine"
 	"lockstep/linearizability/history"
-	"lockstep/sim/inside"
-	"lockstep/sim/judge"
-	"lockstep/sim/program"
+	"lockstep/sim/checker"
+	"lockstep/sim/monitors"
+	"lockstep/sim/runner"
 	"lockstep/sim/world"
 )
 
@@ -147,7 +147,7 @@ func (r *chaosRun) run(cmd *cobra.Command) error {
 	if err := writeChaosReport(out, j); err != nil {
 		return err
 	}
-	if j.Verdict != judge.OK {
+	if j.Verdict != checker.OK {
 		if err := r.keepFailure(out, dir, j); err != nil {
 			return err
 		}
@@ -157,7 +157,7 @@ func (r *chaosRun) run(cmd *cobra.Command) error {
 }
 
 // play runs a plan on real processes and checks the history.
-func (r *chaosRun) play(ctx context.Context, p plan.Plan, cfg process.Config) (*judge.Judged, error) {
+func (r *chaosRun) play(ctx context.Context, p plan.Plan, cfg process.Config) (*checker.Judged, error) {
 	w, err := process.New(p, cfg)
 	if err != nil {
 		return nil, err
@@ -169,8 +169,8 @@ func (r *chaosRun) play(ctx context.Context, p plan.Plan, cfg process.Config) (*
 	if played.History == nil {
 		return nil, err
 	}
-	known := program.RunResult{World: played.Outcome}
-	known.Inside = inside.Report{Checks: map[string]uint64{history.OracleReplicaState: played.Compared}}
+	known := runner.RunResult{World: played.Outcome}
+	known.Inside = monitors.Report{Checks: map[string]uint64{history.OracleReplicaState: played.Compared}}
 	for _, says := range played.Disagreements {
 		known.Inside.Findings = append(known.Inside.Findings, history.Finding{Oracle: history.OracleReplicaState, Says: says})
 	}
@@ -180,11 +180,11 @@ func (r *chaosRun) play(ctx context.Context, p plan.Plan, cfg process.Config) (*
 	if err != nil {
 		known.Broken = err.Error()
 	}
-	return judge.Judge(played.History, p, known, judge.Options{Mutants: r.mutants, AllowSmall: r.plan != "" && !r.strict}), nil
+	return checker.Judge(played.History, p, known, checker.Options{Mutants: r.mutants, AllowSmall: r.plan != "" && !r.strict}), nil
 }
 
 // writeChaosReport prints which faults fired and what the oracles found.
-func writeChaosReport(w io.Writer, j *judge.Judged) error {
+func writeChaosReport(w io.Writer, j *checker.Judged) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	r := j.Result.World
 	fmt.Fprintf(w, "\nthe cluster recovered %v after healing, with %d log entries\n", r.Settled.Round(100*time.Millisecond), r.Entries)
@@ -199,7 +199,7 @@ func writeChaosReport(w io.Writer, j *judge.Judged) error {
 }
 
 // keepFailure stores the history, the plan and the logs of a failure, and prints where.
-func (r *chaosRun) keepFailure(w io.Writer, dir string, j *judge.Judged) error {
+func (r *chaosRun) keepFailure(w io.Writer, dir string, j *checker.Judged) error {
 	to := filepath.Join(r.out, fmt.Sprintf("seed-%d", r.seed))
 	file := filepath.Join(to, "history.jsonl")
 	if err := errors.Join(

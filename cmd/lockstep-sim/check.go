@@ -12,9 +12,9 @@ import (
 	"lockstep/cmd/internal/render"
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/oracle"
-	"lockstep/sim/judge"
-	"lockstep/sim/picture"
-	"lockstep/sim/program"
+	"lockstep/sim/checker"
+	"lockstep/sim/runner"
+	"lockstep/sim/timeline"
 )
 
 // standardInput is the file name that stands for standard input.
@@ -23,7 +23,7 @@ const standardInput = "-"
 // checkOutput is the JSON or YAML output of `lockstep-sim check`.
 type checkOutput struct {
 	File string `json:"file"`
-	judge.Report
+	checker.Report
 	Page string `json:"page,omitempty"`
 }
 
@@ -85,10 +85,10 @@ func (a *app) check(file, page string, steps int, format *render.Format) error {
 	if err != nil {
 		return err
 	}
-	j := judge.Judge(log, plan.Plan{}, program.RunResult{}, judge.Options{Mutants: log.Header().Mutants, Steps: steps})
+	j := checker.Judge(log, plan.Plan{}, runner.RunResult{}, checker.Options{Mutants: log.Header().Mutants, Steps: steps})
 	if page != "" {
 		var text bytes.Buffer
-		if err := picture.Page(&text, j); err != nil {
+		if err := timeline.Page(&text, j); err != nil {
 			return err
 		}
 		if err := os.WriteFile(page, text.Bytes(), 0o644); err != nil {

@@ -13,7 +13,7 @@ import (
 )
 
 // storedHistory is a history without violations.
-const storedHistory = "../../sim/judge/testdata/leader_crashes_while_clients_wait.jsonl"
+const storedHistory = "../../sim/checker/testdata/leader_crashes_while_clients_wait.jsonl"
 
 // lied writes a copy of storedHistory in which the first n occurrences of old are replaced by lie.
 func lied(t *testing.T, old, lie string, n int) string {

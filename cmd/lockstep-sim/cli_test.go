@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/chaos/plan"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 	"lockstep/sim/swarm"
 )
 
@@ -68,12 +68,12 @@ func TestExitCodes(t *testing.T) {
 		want int
 	}{
 		{"nothing", nil, 0},
-		{"ok", errorOf(judge.OK), 0},
-		{"safety", errorOf(judge.Safety), 10},
-		{"liveness", errorOf(judge.Liveness), 11},
-		{"crash", errorOf(judge.Crash), 12},
-		{"nondeterminism", errorOf(judge.Nondeterminism), 13},
-		{"vacuous", errorOf(judge.Vacuous), 14},
+		{"ok", errorOf(checker.OK), 0},
+		{"safety", errorOf(checker.Safety), 10},
+		{"liveness", errorOf(checker.Liveness), 11},
+		{"crash", errorOf(checker.Crash), 12},
+		{"nondeterminism", errorOf(checker.Nondeterminism), 13},
+		{"vacuous", errorOf(checker.Vacuous), 14},
 		{"usage", usage("x"), 64},
 		{"bad plan", fmt.Errorf("f: %w", plan.ErrInvalid), 64},
 		{"no file", &fs.PathError{Err: fs.ErrNotExist}, 66},

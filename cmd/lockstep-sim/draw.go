@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 	"lockstep/sim/swarm"
 )
 
@@ -60,7 +60,7 @@ failing plan found so far.`,
 		}
 		cfg.Workers = a.workers
 		return a.withRunner(cmd.Context(), func(play swarm.Play) error {
-			opts := judge.Options{Mutants: o.Mutants, Silent: o.Silent, Steps: o.Steps, Timeout: cfg.Timeout, AllowSmall: true}
+			opts := checker.Options{Mutants: o.Mutants, Silent: o.Silent, Steps: o.Steps, Timeout: cfg.Timeout, AllowSmall: true}
 			_, run, err := swarm.PlayOne(cmd.Context(), play, o.seed, o.plan, opts, false)
 			if err != nil {
 				return err

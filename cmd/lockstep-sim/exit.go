@@ -10,12 +10,12 @@ import (
 	"lockstep/chaos/plan"
 	"lockstep/cmd/internal/cmdline"
 	"lockstep/linearizability/history"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 	"lockstep/sim/regression"
 	"lockstep/sim/swarm"
 )
 
-// Exit codes, in addition to those of verdicts: see judge.Verdict.Exit.
+// Exit codes, in addition to those of verdicts: see checker.Verdict.Exit.
 const (
 	exitFailure     = 1
 	exitUsage       = 64
@@ -29,13 +29,13 @@ func usage(format string, args ...any) error {
 }
 
 // verdictError ends the program with the exit code of a verdict that was already printed.
-type verdictError judge.Verdict
+type verdictError checker.Verdict
 
-func (e verdictError) Error() string { return "verdict " + judge.Verdict(e).String() }
+func (e verdictError) Error() string { return "verdict " + checker.Verdict(e).String() }
 
 // errorOf converts a verdict into an error; OK becomes nil.
-func errorOf(v judge.Verdict) error {
-	if v == judge.OK {
+func errorOf(v checker.Verdict) error {
+	if v == checker.OK {
 		return nil
 	}
 	return verdictError(v)
@@ -54,7 +54,7 @@ func report(w io.Writer, err error) int {
 	case err == nil:
 		return 0
 	case errors.As(err, &verdict):
-		return judge.Verdict(verdict).Exit()
+		return checker.Verdict(verdict).Exit()
 	case errors.As(err, &wrong):
 		fmt.Fprintln(w, err) // the message begins with the command
 		return exitUsage

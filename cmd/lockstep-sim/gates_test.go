@@ -16,8 +16,8 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/cmd/internal/render"
+	"lockstep/sim/checker"
 	"lockstep/sim/host"
-	"lockstep/sim/judge"
 	"lockstep/sim/simtest"
 	"lockstep/sim/swarm"
 )
@@ -134,13 +134,13 @@ type machine func(r *host.Run)
 func (m machine) play(t *testing.T) swarm.Play {
 	t.Helper()
 	h := simtest.Host(t)
-	return func(ctx context.Context, _ plan.Plan, opts judge.Options) (*judge.Judged, error) {
-		return judge.Play(ctx, changed{h, m}, parsed(t, again), opts)
+	return func(ctx context.Context, _ plan.Plan, opts checker.Options) (*checker.Judged, error) {
+		return checker.Play(ctx, changed{h, m}, parsed(t, again), opts)
 	}
 }
 
 type changed struct {
-	judge.Machine
+	checker.Machine
 	by machine
 }
 

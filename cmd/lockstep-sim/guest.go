@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"lockstep/chaos/plan"
+	"lockstep/sim/checker"
 	"lockstep/sim/host"
-	"lockstep/sim/judge"
 	"lockstep/sim/swarm"
 )
 
@@ -102,8 +102,8 @@ func (a *app) withGuest(ctx context.Context, do func(play swarm.Play) error) err
 	return do(playOn(h))
 }
 
-func playOn(m judge.Machine) swarm.Play {
-	return func(ctx context.Context, p plan.Plan, opts judge.Options) (*judge.Judged, error) {
-		return judge.Play(ctx, m, p, opts)
+func playOn(m checker.Machine) swarm.Play {
+	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Judged, error) {
+		return checker.Play(ctx, m, p, opts)
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"lockstep/chaos/plan"
+	"lockstep/sim/checker"
 	"lockstep/sim/host"
-	"lockstep/sim/judge"
 	"lockstep/sim/swarm"
 )
 
@@ -56,8 +56,8 @@ func (a *app) fastPlay(ctx context.Context) (swarm.Play, error) {
 	play := playOn(host.Native{Program: program})
 	idle := plan.Plan{Seed: 1, Settings: plan.DefaultSettings()} // a cluster without clients
 	idle.Settings.Duration = trialTime
-	j, err := play(ctx, idle, judge.Options{Timeout: trialTimeout})
-	if err == nil && j.Verdict == judge.Crash {
+	j, err := play(ctx, idle, checker.Options{Timeout: trialTimeout})
+	if err == nil && j.Verdict == checker.Crash {
 		reason, _, _ := strings.Cut(j.Findings[0].Says, "\n")
 		err = errors.New(reason)
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/sim/checker"
 	"lockstep/sim/host"
-	"lockstep/sim/judge"
-	"lockstep/sim/program"
+	"lockstep/sim/runner"
 	"lockstep/sim/simtest"
 )
 
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 		os.Exit(m.Run())
 	}
 	if os.Getenv(fakeVariable) != "" {
-		fmt.Fprint(os.Stdout, program.ResultWord, " {}")
+		fmt.Fprint(os.Stdout, runner.ResultWord, " {}")
 	}
 }
 
@@ -66,9 +66,9 @@ func TestHuntPlaysInTheGuestWithoutNativeProgram(t *testing.T) {
 			assert.Nil(t, deps.Exact)
 			assert.Contains(t, out.String(), "running in the guest: ")
 			assert.Contains(t, out.String(), c.says)
-			j, err := deps.Play(t.Context(), parsed(t, once), judge.Options{AllowSmall: true})
+			j, err := deps.Play(t.Context(), parsed(t, once), checker.Options{AllowSmall: true})
 			require.NoError(t, err)
-			assert.Equal(t, judge.OK, j.Verdict, "%v", j.Findings)
+			assert.Equal(t, checker.OK, j.Verdict, "%v", j.Findings)
 			assert.NotZero(t, j.Digest, "only runs in the guest have a digest")
 		})
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 	"lockstep/sim/regression"
 	"lockstep/sim/swarm"
 )
@@ -35,7 +35,7 @@ once. Check a new plan with --admit, so that unrelated changes will not break it
   lockstep-sim plans --claims chaos/plan/directed
   lockstep-sim plans --admit my.plan`,
 	}
-	var opts judge.Options
+	var opts checker.Options
 	var claims, admit bool
 	flags := cmd.Flags()
 	flags.DurationVar(&opts.Timeout, "run-timeout", swarm.DefaultConfig(1).Timeout, "maximum real time of one run")

@@ -14,7 +14,7 @@ import (
 	"lockstep/chaos/nemesis"
 	"lockstep/chaos/plan"
 	"lockstep/cmd/internal/render"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 	"lockstep/sim/swarm"
 )
 
@@ -92,7 +92,7 @@ func readPlan(file string) (plan.Plan, error) {
 }
 
 // failure returns the case of a failed run of the plan.
-func (o selection) failure(run swarm.Run, opts judge.Options) swarm.Case {
+func (o selection) failure(run swarm.Run, opts checker.Options) swarm.Case {
 	opts.Log, opts.History = nil, nil
 	return swarm.Case{Name: o.name, Plan: o.plan, Class: swarm.ClassOf(run.Verdict, run.Findings), Replay: o.replay, Options: opts}
 }
@@ -137,7 +137,7 @@ logs of nodes and clients.`,
 			cfg.ShrinkRuns = 0
 		}
 		return a.withRunner(cmd.Context(), func(play swarm.Play) error {
-			opts := judge.Options{Mutants: o.Mutants, Silent: o.Silent, Steps: o.Steps, Timeout: cfg.Timeout, AllowSmall: o.fromFile}
+			opts := checker.Options{Mutants: o.Mutants, Silent: o.Silent, Steps: o.Steps, Timeout: cfg.Timeout, AllowSmall: o.fromFile}
 			if log {
 				opts.Log = a.stderr
 			}
@@ -175,7 +175,7 @@ type runOutput struct {
 	Checks  map[string]uint64 `json:"checks,omitempty"`
 }
 
-func (a *app) writeRun(format *render.Format, run swarm.Run, j *judge.Judged, failure *swarm.Failure) error {
+func (a *app) writeRun(format *render.Format, run swarm.Run, j *checker.Judged, failure *swarm.Failure) error {
 	r := runOutput{Run: run, Failure: failure, Faults: j.Result.World.Faults, Checks: map[string]uint64{}, Marks: map[string]uint64{}}
 	for name, o := range j.Oracles {
 		r.Checks[name] = o.Checks

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/cmd/internal/render"
-	"lockstep/sim/judge"
-	"lockstep/sim/picture"
+	"lockstep/sim/checker"
 	"lockstep/sim/swarm"
+	"lockstep/sim/timeline"
 )
 
 const detailsHelp = "also print statistics for each fault, oracle and coverage mark"
@@ -153,9 +153,9 @@ func verdictOfSwarm(ctx context.Context, r *swarm.Report, out io.Writer) error {
 		return ctx.Err()
 	case !found:
 		fmt.Fprintln(out, "VACUOUS: the time was up before a run started")
-		return errorOf(judge.Vacuous)
+		return errorOf(checker.Vacuous)
 	}
-	if r.Interrupted && worst.Verdict == judge.OK {
+	if r.Interrupted && worst.Verdict == checker.OK {
 		return ctx.Err()
 	}
 	return errorOf(worst.Verdict)
@@ -163,5 +163,5 @@ func verdictOfSwarm(ctx context.Context, r *swarm.Report, out io.Writer) error {
 
 // deps returns the dependencies of a swarm.
 func (a *app) deps(play swarm.Play, out io.Writer) swarm.Deps {
-	return swarm.Deps{Play: play, Now: time.Now, Out: out, Page: picture.Page, Summary: picture.Summary}
+	return swarm.Deps{Play: play, Now: time.Now, Out: out, Page: timeline.Page, Summary: timeline.Summary}
 }

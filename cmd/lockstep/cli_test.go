@@ -15,11 +15,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/socket"
+	"lockstep/cmd/lockstep/internal/jobsocket"
 )
 
 func TestWrongUsageSaysWhatToWrite(t *testing.T) {
-	t.Setenv(socket.Variable, "") // the tests themselves may run under a lock
+	t.Setenv(jobsocket.Variable, "") // the tests themselves may run under a lock
 	for _, c := range []struct{ name, args, want string }{
 		{"typo in a command", "lok /x", `no such command: "lok" (did you mean "lock"?)`},
 		{"typo in a flag", "lock /x --tri -- ls", `no such flag: --tri (did you mean "--try"?)`},

@@ -5,9 +5,9 @@ package main
 import (
 	"os"
 
-	_ "lockstep/cmd/lockstep/internal/descriptors" // report a low limit of open files instead of crashing
+	_ "lockstep/cmd/lockstep/internal/fdlimit" // report a low limit of open files instead of crashing
 	"lockstep/cmd/lockstep/internal/guard"
-	_ "lockstep/cmd/lockstep/internal/inherited" // signals that the caller ignores stay ignored
+	_ "lockstep/cmd/lockstep/internal/sigignore" // signals that the caller ignores stay ignored
 )
 
 func main() {

@@ -15,11 +15,11 @@ import (
 	"lockstep/cmd/internal/cmdline"
 	"lockstep/cmd/internal/render"
 	"lockstep/cmd/internal/version"
+	"lockstep/cmd/lockstep/internal/admincmd"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/config"
-	"lockstep/cmd/lockstep/internal/look"
-	"lockstep/cmd/lockstep/internal/operate"
-	"lockstep/cmd/lockstep/internal/use"
+	"lockstep/cmd/lockstep/internal/configcmd"
+	"lockstep/cmd/lockstep/internal/inspectcmd"
+	"lockstep/cmd/lockstep/internal/lockcmd"
 )
 
 // run executes the command line. It returns the exit code, and the signal that should terminate this process, or 0.
@@ -104,10 +104,10 @@ command: 128 + n if signal n ended it, 127 if it was not found, 126 if it is not
 	}
 	cmdline.ConfigureRoot(root, out.Stdout, out.Stderr)
 	conn := cli.NewConnector(root, out.Stderr)
-	addGroup(root, "Use locks:", use.Commands(conn, out)...)
-	addGroup(root, "Look at locks:", look.Commands(conn, out)...)
-	addGroup(root, "Operate the cluster:", operate.Commands(conn, out)...)
-	root.AddCommand(config.Command(conn, out), cmdline.ManualCommand("lockstep", version.String()))
+	addGroup(root, "Use locks:", lockcmd.Commands(conn, out)...)
+	addGroup(root, "Look at locks:", inspectcmd.Commands(conn, out)...)
+	addGroup(root, "Operate the cluster:", admincmd.Commands(conn, out)...)
+	root.AddCommand(configcmd.Command(conn, out), cmdline.ManualCommand("lockstep", version.String()))
 	version.AddTo(root, `Prints the version of this program. "lockstep status" shows the versions of the nodes.`, cli.ExactArgs())
 	cmdline.ExtendDurationFlags(root)
 	return root

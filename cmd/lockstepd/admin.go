@@ -8,14 +8,14 @@ import (
 	"net/http/pprof"
 	"strconv"
 
-	"lockstep/cmd/internal/settings"
+	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/cmd/lockstepd/internal/adminserver"
-	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/cmd/lockstepd/internal/exitcode"
 	"lockstep/cmd/lockstepd/internal/metrics"
 	"lockstep/nodes"
 	"lockstep/nodes/disk"
-	"lockstep/transport/renewal"
-	"lockstep/transport/secure"
+	"lockstep/transport/authn"
+	"lockstep/transport/certreload"
 )
 
 // maxProfile is the longest duration of a profile in seconds.
@@ -23,7 +23,7 @@ const maxProfile = 60
 
 // adminConfig converts the settings to the configuration of the admin HTTP server, after reading its files. A node whose
 // monitoring cannot log in is better than none: without a usable token, the server refuses those who need one.
-func adminConfig(s *settings.Settings, identity *renewal.Reloader, logger *slog.Logger) (adminserver.Config, *adminserver.Pair, error) {
+func adminConfig(s *nodeconfig.Settings, identity *certreload.Reloader, logger *slog.Logger) (adminserver.Config, *adminserver.Pair, error) {
 	cfg := adminserver.Config{
 		Open:   []string{"/healthz", "/readyz", "/may-stop"},
 		Access: adminserver.Access{Token: s.Admin.Token, Principals: s.Admin.Principals, Hosts: s.Admin.Hosts},
@@ -48,7 +48,7 @@ func adminConfig(s *settings.Settings, identity *renewal.Reloader, logger *slog.
 }
 
 // checkToken returns an error if the settings name a token that this process cannot use.
-func checkToken(s *settings.Settings) error {
+func checkToken(s *nodeconfig.Settings) error {
 	if s.Admin.Token == "" {
 		return nil
 	}
@@ -56,13 +56,13 @@ func checkToken(s *settings.Settings) error {
 }
 
 // adminPair reads the admin HTTP server's own certificate. It returns nil if there is none.
-func adminPair(s *settings.Settings) (*adminserver.Pair, error) {
+func adminPair(s *nodeconfig.Settings) (*adminserver.Pair, error) {
 	if s.Admin.Certificate == "" {
 		return nil, nil //nolint:nilnil // the server uses the node's certificate
 	}
 	own, err := adminserver.LoadPair(s.Admin.Certificate, s.Admin.Key)
 	if err != nil {
-		return nil, coded(exits.Config, "admin.certificate and admin.key: %w", withRemedy(err, ""))
+		return nil, coded(exitcode.Config, "admin.certificate and admin.key: %w", withRemedy(err, ""))
 	}
 	return own, nil
 }
@@ -72,13 +72,13 @@ type adminDeps struct {
 	node      *nodes.Node
 	measured  *metrics.Metrics
 	directory *disk.Directory
-	identity  *renewal.Reloader
+	identity  *certreload.Reloader
 	own       *adminserver.Pair
-	gate      *secure.Authenticator
+	gate      *authn.Authenticator
 }
 
 // adminHandler serves health, status and metrics, and profiles if enabled.
-func adminHandler(s *settings.Settings, d adminDeps) http.Handler {
+func adminHandler(s *nodeconfig.Settings, d adminDeps) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", adminserver.HealthHandler(d.node))
 	mux.Handle("GET /metrics", d.measured.Handler())

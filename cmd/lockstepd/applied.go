@@ -3,9 +3,9 @@
 package main
 
 import (
-	"lockstep/cmd/internal/settings"
+	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/nodes/group/replica"
 )
 
 // applied returns no sink: only test builds record what they apply.
-func applied(*settings.Settings) (replica.Sink, error) { return nil, nil } //nolint:nilnil // there is none
+func applied(*nodeconfig.Settings) (replica.Sink, error) { return nil, nil } //nolint:nilnil // there is none

@@ -8,11 +8,11 @@ import (
 	"os"
 	"time"
 
-	"lockstep/cmd/internal/settings"
+	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/engine"
 	"lockstep/linearizability/history"
 	"lockstep/nodes/group/replica"
-	"lockstep/sim/neutral"
+	"lockstep/sim/historyconv"
 	"lockstep/transport/clocks/system"
 )
 
@@ -21,7 +21,7 @@ const appliedVariable = "LOCKSTEP_APPLIED"
 
 // applied returns a sink that records what the node applies, for chaos/process, or nil if no file
 // is configured. Production builds do not contain this file.
-func applied(s *settings.Settings) (replica.Sink, error) {
+func applied(s *nodeconfig.Settings) (replica.Sink, error) {
 	path := os.Getenv(appliedVariable)
 	if path == "" {
 		return nil, nil //nolint:nilnil // there is none
@@ -50,7 +50,7 @@ var _ replica.Sink = (*appliedFile)(nil)
 // Applied implements replica.Sink.
 func (w *appliedFile) Applied(e *engine.Engine, a *replica.Applied) {
 	at := system.Common()
-	w.take(a.Entry.Index, at, neutral.Entry(a))
+	w.take(a.Entry.Index, at, historyconv.Entry(a))
 	for i, c := range a.Entry.Commands {
 		tracker, is := c.(*engine.BecomeLeader)
 		if _, taken := a.Outcome.Results[i].(*engine.BecameLeader); is && taken && tracker.Node == w.node {

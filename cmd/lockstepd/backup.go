@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"lockstep/cmd/internal/backups"
+	"lockstep/cmd/internal/backupfiles"
 	"lockstep/cmd/internal/cmdline"
 	"lockstep/cmd/internal/render"
 	"lockstep/nodes/backup"
@@ -74,14 +74,14 @@ DIRECTORY, it is named after the cluster and the time. "-" writes to standard ou
 		if to == "-" {
 			return write(stdout)
 		}
-		var saved backups.Saved
+		var saved backupfiles.Saved
 		if info, statErr := os.Stat(to); statErr == nil && info.IsDir() {
-			saved, err = backups.Add(to, cluster, time.Now(), write)
+			saved, err = backupfiles.Add(to, cluster, time.Now(), write)
 		} else {
-			saved, err = backups.Save(to, *replace, write)
+			saved, err = backupfiles.Save(to, *replace, write)
 		}
 		switch {
-		case errors.Is(err, backups.ErrExists):
+		case errors.Is(err, backupfiles.ErrExists):
 			return usagef("backup save: %w: choose another name, or add --replace", err)
 		case err != nil:
 			return err
@@ -141,9 +141,9 @@ With -o json, "acl" has all rights, quotas and revocations, as "lockstep acl loa
 }
 
 // readBackup reads and verifies a backup file. For a directory, it reads the newest backup there.
-func readBackup(file string) (saved backups.Saved, s epoch.State, err error) {
+func readBackup(file string) (saved backupfiles.Saved, s epoch.State, err error) {
 	if info, unknown := os.Stat(file); unknown == nil && info.IsDir() {
-		file, err = backups.Newest(file)
+		file, err = backupfiles.Newest(file)
 		if err != nil {
 			return saved, s, err
 		}
@@ -166,6 +166,6 @@ func readBackup(file string) (saved backups.Saved, s epoch.State, err error) {
 	case err != nil:
 		return saved, s, fmt.Errorf("%s: %w", file, err)
 	}
-	saved = backups.Saved{File: file, Bytes: math.MaxInt64 - counted.N, Backup: h}
+	saved = backupfiles.Saved{File: file, Bytes: math.MaxInt64 - counted.N, Backup: h}
 	return saved, epoch.State{Engine: state, Index: h.Index, Term: h.Term, Saved: h.Saved}, nil
 }

@@ -19,9 +19,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/cmd/internal/render"
-	"lockstep/cmd/internal/settings"
-	"lockstep/cmd/lockstepd/internal/survivors"
+	"lockstep/cmd/lockstepd/internal/livenodes"
 	"lockstep/nodes/audit/auditlog"
 	"lockstep/nodes/backup"
 	"lockstep/nodes/disk"
@@ -51,7 +51,7 @@ const (
 
 // membersOf returns the members of the restored cluster. The configuration lists the members with which the
 // cluster was formed, perhaps years ago, so the user must choose if it differs from the backup.
-func (f *restoreFlags) membersOf(s *settings.Loaded, h backup.Header) (map[string]string, error) {
+func (f *restoreFlags) membersOf(s *nodeconfig.Loaded, h backup.Header) (map[string]string, error) {
 	configured, saved := s.Members, make(map[string]string)
 	if len(configured) == 0 {
 		configured = map[string]string{s.Node: s.AdvertiseAddress()}
@@ -89,7 +89,7 @@ func formatMembers(members map[string]string) string {
 
 func backupRestoreCommand(stdout, stderr io.Writer) *cobra.Command {
 	var f restoreFlags
-	s := settings.New()
+	s := nodeconfig.New()
 	cmd := &cobra.Command{
 		Use:   "restore FILE | DIRECTORY | -",
 		Short: "Begin a new epoch of a cluster from a backup",
@@ -117,7 +117,7 @@ data directory. Then name the highest token that any resource has seen with --ab
 	}
 	format := render.OutputFlag(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&f.config, "config", settings.StandardFile, "configuration `file` of the node, as for \"lockstepd serve\"")
+	flags.StringVar(&f.config, "config", nodeconfig.StandardFile, "configuration `file` of the node, as for \"lockstepd serve\"")
 	for _, option := range []string{"node", "advertise"} { // several nodes may share a configuration file without them
 		flags.AddFlag(s.Flags.Lookup(option))
 	}
@@ -125,7 +125,7 @@ data directory. Then name the highest token that any resource has seen with --ab
 	_ = cmd.RegisterFlagCompletionFunc("members", cobra.FixedCompletions([]string{fromBackup, fromConfig}, cobra.ShellCompDirectiveNoFileComp))
 	flags.BoolVar(&f.rename, "rename", false, "allow a backup of a cluster with another name")
 	flags.Uint64Var(&f.above, "above-token", 0, "begin above this fencing `token`")
-	keepLeases := settings.KeepLeasesFlag(flags)
+	keepLeases := nodeconfig.KeepLeasesFlag(flags)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := s.ReadFile(f.config); err != nil {
 			return fmt.Errorf("%w; specify the file with --config", err)
@@ -200,12 +200,12 @@ data directory. Then name the highest token that any resource has seen with --ab
 }
 
 // checkClusterStopped returns an error if a node of the old cluster is still running, because clients would keep using it.
-func checkClusterStopped(ctx context.Context, stderr io.Writer, s *settings.Loaded, h backup.Header, members map[string]string) error {
+func checkClusterStopped(ctx context.Context, stderr io.Writer, s *nodeconfig.Loaded, h backup.Header, members map[string]string) error {
 	addresses := maps.Clone(members)
 	for _, m := range h.Members {
 		addresses[m.Node] = m.Address
 	}
-	run, err := survivors.Find(ctx, "lockstepd backup restore", s.Cluster, func() (*certs.Credentials, error) {
+	run, err := livenodes.Find(ctx, "lockstepd backup restore", s.Cluster, func() (*certs.Credentials, error) {
 		files, err := s.TLS.Read()
 		if err != nil {
 			return nil, err
@@ -231,7 +231,7 @@ func checkClusterStopped(ctx context.Context, stderr io.Writer, s *settings.Load
 }
 
 // restoredText says what has happened and what to do next.
-func restoredText(s *settings.Loaded, h backup.Header, begun epoch.Begun, keepLeases time.Duration, members map[string]string) string {
+func restoredText(s *nodeconfig.Loaded, h backup.Header, begun epoch.Begun, keepLeases time.Duration, members map[string]string) string {
 	text := fmt.Sprintf("Restored cluster %s on %s, as it was at %s, to %s.\nIt begins epoch %d with ID %s. Its first fencing token is %d.\n"+
 		"If a resource has seen a higher token, an earlier restore ran with a clock that was ahead. Then empty the directory, and\n"+
 		"restore again with --above-token and that token.\n"+

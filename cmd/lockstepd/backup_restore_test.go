@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/internal/settings"
-	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/cmd/internal/nodeconfig"
+	"lockstep/cmd/lockstepd/internal/exitcode"
 	"lockstep/nodes/backup"
 	"lockstep/nodes/disk"
 )
@@ -40,7 +40,7 @@ func TestRestoredClusterHasTheMembersThatTheOperatorMeans(t *testing.T) {
 		"a typo":              {flags: restoreFlags{members: "both"}, saved: formed, configured: formed},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := settings.New()
+			s := nodeconfig.New()
 			s.Node, s.Advertise, s.Members = "n1", "a:1", c.configured
 			h := backup.Header{Members: []backup.Member{{Node: "n9", Address: "a:9"}}} // a replica
 			for node, address := range c.saved {
@@ -66,7 +66,7 @@ func TestRestoreOnARunningNodeIsNoReasonToMoveItsData(t *testing.T) {
 	restore := func() string {
 		var out bytes.Buffer
 		code := run([]string{"backup", "restore", "x.backup", "--config", config}, io.Discard, &out)
-		assert.Equal(t, exits.Failure, code)
+		assert.Equal(t, exitcode.Failure, code)
 		assert.Contains(t, out.String(), "lockstep members replace")
 		return out.String()
 	}

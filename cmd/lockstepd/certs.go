@@ -16,7 +16,7 @@ import (
 
 	"lockstep/cmd/internal/cmdline"
 	"lockstep/cmd/internal/validate"
-	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/cmd/lockstepd/internal/exitcode"
 	"lockstep/internal/clientconfig"
 	"lockstep/transport/certs"
 	"lockstep/transport/certs/pki"
@@ -186,7 +186,7 @@ func leafFlags(cmd *cobra.Command, authority, dir *string, valid *time.Duration)
 
 func certError(err error) error {
 	if errors.Is(err, certs.ErrName) {
-		return &codedError{exits.Usage, err}
+		return &codedError{exitcode.Usage, err}
 	}
-	return &codedError{exits.Config, err}
+	return &codedError{exitcode.Config, err}
 }

@@ -19,15 +19,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lockstep/cmd/internal/settings"
-	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/cmd/internal/nodeconfig"
+	"lockstep/cmd/lockstepd/internal/exitcode"
 	"lockstep/nodes/disk"
 	"lockstep/transport/certs"
 )
 
 // check prints the effective configuration, after trying everything that the node needs for it. Root may do more than
 // the node: for root, the service lockstepd checks it, or the owner of the data does.
-func check(stdout io.Writer, loaded *settings.Loaded) error {
+func check(stdout io.Writer, loaded *nodeconfig.Loaded) error {
 	if os.Geteuid() == 0 {
 		if command := asService(loaded); command != nil {
 			if asked, err := runAsService(command, stdout); asked {
@@ -54,7 +54,7 @@ func check(stdout io.Writer, loaded *settings.Loaded) error {
 }
 
 // warnings returns the probable mistakes in valid settings. Passwords or a load balancer may make them harmless.
-func warnings(s *settings.Settings, own *certs.Credentials) []string {
+func warnings(s *nodeconfig.Settings, own *certs.Credentials) []string {
 	var found []string
 	for _, warning := range []string{s.ListenWarning(), s.Redis.Warning()} {
 		if warning != "" {
@@ -78,13 +78,13 @@ func warnings(s *settings.Settings, own *certs.Credentials) []string {
 }
 
 // checkAccess returns an error for each file, directory and port of the settings that this process may not use.
-func checkAccess(s *settings.Settings) error {
+func checkAccess(s *nodeconfig.Settings) error {
 	var problems []error
 	if s.Admin.Listen != "" {
 		_, err := adminPair(s)
 		problems = append(problems, err)
 		if err := checkToken(s); err != nil { // the node would start nevertheless, and refuse the token
-			problems = append(problems, coded(exits.Config, "admin.token: %w", err))
+			problems = append(problems, coded(exitcode.Config, "admin.token: %w", err))
 		}
 	}
 	problems = append(problems, checkWritable("data", s.Data), checkIdentity(s))
@@ -96,11 +96,11 @@ func checkAccess(s *settings.Settings) error {
 	}
 	const anyPort = "127.0.0.1:0"
 	// One of the ports may be in use, and another one forbidden.
-	for _, one := range []*settings.Settings{{Listen: s.Listen}, {Listen: anyPort, Admin: s.Admin}, {Listen: anyPort, Redis: s.Redis}} {
+	for _, one := range []*nodeconfig.Settings{{Listen: s.Listen}, {Listen: anyPort, Admin: s.Admin}, {Listen: anyPort, Redis: s.Redis}} {
 		ports, err := listen(one)
 		if err == nil {
 			ports.Close()
-		} else if codeOf(err) != exits.Busy { // the node is already running, or the configuration is for another machine
+		} else if codeOf(err) != exitcode.Busy { // the node is already running, or the configuration is for another machine
 			problems = append(problems, err)
 		}
 	}
@@ -108,7 +108,7 @@ func checkAccess(s *settings.Settings) error {
 }
 
 // checkIdentity returns an error if the data belongs to another node, or if the node could not tell whose it is.
-func checkIdentity(s *settings.Settings) error {
+func checkIdentity(s *nodeconfig.Settings) error {
 	have, err := disk.ReadIdentity(s.Data)
 	switch {
 	case errors.Is(err, disk.ErrFormat), errors.Is(err, disk.ErrDamaged):
@@ -123,14 +123,14 @@ func checkIdentity(s *settings.Settings) error {
 func backupDirectory(directory string) error {
 	_, err := os.ReadDir(directory)
 	if errors.Is(err, fs.ErrNotExist) && !temporary(directory) {
-		return coded(exits.Config,
+		return coded(exitcode.Config,
 			"backup.directory: %w: create it for the user of the node (install -d -m 700 -o %s %s)", err, userName(os.Geteuid()), directory)
 	}
 	return checkWritable("backup.directory", directory)
 }
 
 // checkFreeSpace returns an error if the disk of the data has less free space than the node needs to start.
-func checkFreeSpace(s *settings.Settings) error {
+func checkFreeSpace(s *nodeconfig.Settings) error {
 	// After an error, the check of the directory says why.
 	if free, err := disk.Free(nearestExisting(s.Data)); err == nil && free < uint64(s.Disk.MinFree) {
 		return fmt.Errorf("data: %w: %s has %d MiB, and the node does not start with less than %d MiB: free some space, or lower disk.min-free",
@@ -142,7 +142,7 @@ func checkFreeSpace(s *settings.Settings) error {
 // checkWritable returns an error if this process cannot change the directory and everything in it, or create it.
 func checkWritable(key, directory string) error {
 	if temporary(directory) {
-		return coded(exits.Config, "%s: %s is in a folder for temporary files, "+
+		return coded(exitcode.Config, "%s: %s is in a folder for temporary files, "+
 			"which the service loses when it or its machine stops: choose another directory", key, directory)
 	}
 	err := filepath.WalkDir(directory, func(path string, entry fs.DirEntry, err error) error {
@@ -167,7 +167,7 @@ func checkWritable(key, directory string) error {
 	name := userName(os.Geteuid())
 	remedy := cmp.Or(pathRemedy(directory, err),
 		fmt.Sprintf("change its owner (%s %s %s), or choose another directory", advice, name, directory))
-	return coded(exits.Config, "%s: the user %s cannot write to %s: %w; %s", key, name, directory, err, remedy)
+	return coded(exitcode.Config, "%s: the user %s cannot write to %s: %w; %s", key, name, directory, err, remedy)
 }
 
 // nearestExisting returns the path or, if this process finds nothing there, the nearest folder above it that it finds.
@@ -199,7 +199,7 @@ func checkOwner(data string) error {
 		return nil //nolint:nilerr // opening the directory creates it, or says why not
 	}
 	if owner, ok := info.Sys().(*syscall.Stat_t); ok && owner.Uid != 0 {
-		return coded(exits.Config, "data: %s belongs to the user %s, who could not use the files that root would write: "+
+		return coded(exitcode.Config, "data: %s belongs to the user %s, who could not use the files that root would write: "+
 			"run the node as that user, for example with `systemctl start lockstepd`", data, userName(int(owner.Uid)))
 	}
 	return nil

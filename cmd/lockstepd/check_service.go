@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"lockstep/cmd/internal/settings"
-	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/cmd/internal/nodeconfig"
+	"lockstep/cmd/lockstepd/internal/exitcode"
 )
 
 // serviceUnit is the unit of the packages.
@@ -33,7 +33,7 @@ var notForChecks = regexp.MustCompile(
 
 // asService returns the command that checks the configuration as the service would read it: as the same user, and with all
 // that the unit permits and forbids. It returns nil if the service does not use this file, or if flags override it.
-func asService(loaded *settings.Loaded) []string {
+func asService(loaded *nodeconfig.Loaded) []string {
 	overridden := false
 	loaded.Flags.VisitAll(func(f *pflag.Flag) { overridden = overridden || f.Changed })
 	file, err := filepath.Abs(loaded.File)
@@ -91,10 +91,10 @@ func runAsService(command []string, stdout io.Writer) (asked bool, err error) {
 		return true, nil
 	}
 	if code := run.ProcessState.ExitCode(); code >= minSystemdExitCode {
-		return true, coded(exits.Config,
+		return true, coded(exitcode.Config,
 			"systemd cannot start a process with the settings of %s (%d): `journalctl --lines 20` says why", serviceUnit, code)
 	}
 	why, asked := strings.CutPrefix(strings.TrimSpace(said.String()), "lockstepd: ")
-	return asked, coded(exits.Code(run.ProcessState.ExitCode()),
+	return asked, coded(exitcode.Code(run.ProcessState.ExitCode()),
 		"%s\nThe service would get this error. `systemctl cat %s` shows its settings.", why, serviceUnit)
 }

@@ -12,13 +12,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/internal/settings"
+	"lockstep/cmd/internal/nodeconfig"
 )
 
 func TestCheckRunsAsTheService(t *testing.T) {
 	unit := packaged(t, "systemd/lockstepd.service")
-	command := transient(unit, settings.StandardFile)
-	assert.Equal(t, []string{"--", "/usr/bin/lockstepd", "serve", "--config", settings.StandardFile, "--check"}, command[len(command)-6:])
+	command := transient(unit, nodeconfig.StandardFile)
+	assert.Equal(t, []string{"--", "/usr/bin/lockstepd", "serve", "--config", nodeconfig.StandardFile, "--check"}, command[len(command)-6:])
 	for _, property := range []string{
 		"User=lockstep", "ProtectHome=yes", "ProtectSystem=full", "StateDirectory=lockstep", "CapabilityBoundingSet=",
 	} {
@@ -31,12 +31,12 @@ func TestCheckRunsAsTheService(t *testing.T) {
 
 	// What an operator adds with `systemctl edit` counts, too.
 	more := transient(unit+"\n# /etc/systemd/system/lockstepd.service.d/override.conf\n[Service]\nReadOnlyPaths=/srv\nExecStart=\n"+
-		"ExecStart=/opt/lockstepd serve --config "+settings.StandardFile+" --log-level debug\n", settings.StandardFile)
+		"ExecStart=/opt/lockstepd serve --config "+nodeconfig.StandardFile+" --log-level debug\n", nodeconfig.StandardFile)
 	assert.Contains(t, more, "--property=ReadOnlyPaths=/srv")
 	assert.Contains(t, more, "/opt/lockstepd")
 
 	assert.Nil(t, transient(unit, "/etc/other.yaml"), "the service does not use this file")
-	assert.Nil(t, transient(unit+"\n[Service]\nUser=root\n", settings.StandardFile), "root can check that itself")
+	assert.Nil(t, transient(unit+"\n[Service]\nUser=root\n", nodeconfig.StandardFile), "root can check that itself")
 }
 
 func TestWritableDirectories(t *testing.T) {

@@ -12,11 +12,11 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/cmd/internal/settings"
-	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/cmd/internal/nodeconfig"
+	"lockstep/cmd/lockstepd/internal/exitcode"
+	"lockstep/transport/authn"
+	"lockstep/transport/certreload"
 	"lockstep/transport/certs"
-	"lockstep/transport/renewal"
-	"lockstep/transport/secure"
 )
 
 // certificateInterval is how often a node looks for changed certificate files. docs/run.md has the
@@ -25,7 +25,7 @@ const certificateInterval = 5 * time.Second
 
 // credentials reads the node's certificate, its key, and the certificates of the authorities, and checks
 // them as loadCredentials does.
-func credentials(s *settings.Settings) (*certs.Credentials, error) {
+func credentials(s *nodeconfig.Settings) (*certs.Credentials, error) {
 	files, err := readCredentials(s)
 	if err != nil {
 		return nil, err
@@ -33,31 +33,31 @@ func credentials(s *settings.Settings) (*certs.Credentials, error) {
 	return loadCredentials(s, files)
 }
 
-func readCredentials(s *settings.Settings) (files renewal.Files, err error) {
+func readCredentials(s *nodeconfig.Settings) (files certreload.Files, err error) {
 	files, err = s.TLS.Read()
 	if err != nil {
-		return files, coded(exits.Config, "%w", withRemedy(err, "copy the files that `lockstepd certs node "+s.Node+"` writes to that place"))
+		return files, coded(exitcode.Config, "%w", withRemedy(err, "copy the files that `lockstepd certs node "+s.Node+"` writes to that place"))
 	}
 	return files, nil
 }
 
 // loadCredentials refuses a certificate of another node, one that peers would refuse now, and a key that others
 // can read.
-func loadCredentials(s *settings.Settings, files renewal.Files) (*certs.Credentials, error) {
+func loadCredentials(s *nodeconfig.Settings, files certreload.Files) (*certs.Credentials, error) {
 	c, err := s.TLS.Load(files, s.Node)
 	if err == nil {
 		err = c.Check()
 	}
 	switch {
 	case errors.Is(err, certs.ErrUnknownAuthority):
-		return nil, coded(exits.Config, "certificates: %w; if the authority is being replaced, tls.ca needs the new ca.pem first", err)
+		return nil, coded(exitcode.Config, "certificates: %w; if the authority is being replaced, tls.ca needs the new ca.pem first", err)
 	case errors.Is(err, certs.ErrKind):
-		return nil, coded(exits.Config,
+		return nil, coded(exitcode.Config,
 			"tls.certificate: %w; check the option node, issue one with `lockstepd certs node %s`, or see docs/certificates.md", err, s.Node)
 	case errors.Is(err, certs.ErrExpired):
-		return nil, coded(exits.Config, "tls.certificate: %w; to renew it: `lockstepd certs renew`, or ask the authority that issued it", err)
+		return nil, coded(exitcode.Config, "tls.certificate: %w; to renew it: `lockstepd certs renew`, or ask the authority that issued it", err)
 	case err != nil:
-		return nil, coded(exits.Config, "certificates: %w", err)
+		return nil, coded(exitcode.Config, "certificates: %w", err)
 	}
 	if err := checkKeyPermissions(s.TLS.Key); err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func loadCredentials(s *settings.Settings, files renewal.Files) (*certs.Credenti
 func checkKeyPermissions(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
-		return coded(exits.Config, "tls.key: %w", err)
+		return coded(exitcode.Config, "tls.key: %w", err)
 	}
 	owner, ok := info.Sys().(*syscall.Stat_t)
 	ofRoot := ok && owner.Uid == 0
@@ -82,28 +82,28 @@ func checkKeyPermissions(path string) error {
 	case info.Mode().Perm()&others == 0:
 		return nil
 	case ofRoot && os.Geteuid() != 0:
-		return coded(exits.Config, "tls.key: other users can read %s: run chgrp %d %[1]s && chmod 640 %[1]s", path, os.Getegid())
+		return coded(exitcode.Config, "tls.key: other users can read %s: run chgrp %d %[1]s && chmod 640 %[1]s", path, os.Getegid())
 	default:
-		return coded(exits.Config, "tls.key: other users can read %s: run chmod 600 %[1]s", path)
+		return coded(exitcode.Config, "tls.key: other users can read %s: run chmod 600 %[1]s", path)
 	}
 }
 
 // newIdentity returns the keeper of the node's certificates. It follows their files, so that they can be replaced without a restart.
-func newIdentity(s *settings.Settings, logger *slog.Logger) (*renewal.Reloader, error) {
+func newIdentity(s *nodeconfig.Settings, logger *slog.Logger) (*certreload.Reloader, error) {
 	files, err := readCredentials(s)
 	if err != nil {
 		return nil, err
 	}
-	return renewal.New(files, renewal.Deps{
-		Read:   func() (renewal.Files, error) { return readCredentials(s) },
-		Load:   func(f renewal.Files) (*certs.Credentials, error) { return loadCredentials(s, f) },
+	return certreload.New(files, certreload.Deps{
+		Read:   func() (certreload.Files, error) { return readCredentials(s) },
+		Load:   func(f certreload.Files) (*certs.Credentials, error) { return loadCredentials(s, f) },
 		Clock:  clockwork.NewRealClock(),
 		Logger: logger,
 	})
 }
 
 // certificateReport returns what the node's status says about its certificates.
-func certificateReport(own *certs.Credentials, gate *secure.Authenticator) *lockstepv1.Certificates {
+func certificateReport(own *certs.Credentials, gate *authn.Authenticator) *lockstepv1.Certificates {
 	clients := gate.Clients()
 	report := &lockstepv1.Certificates{Serial: own.Serial, IssuedS: own.Issued.Unix(), NotAfterS: own.NotAfter.Unix(), Issuer: own.Issuer}
 	for _, a := range own.Authorities() {

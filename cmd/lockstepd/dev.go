@@ -17,16 +17,16 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/cmd/internal/settings"
+	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/cmd/internal/version"
 	"lockstep/cmd/lockstepd/internal/dev"
 	"lockstep/internal/clientconfig"
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 )
 
 func devCommand(stdout io.Writer) *cobra.Command {
-	cfg := dev.Config{Ports: launch.DefaultPorts()}
-	level := settings.New().Flags.Lookup("log-level")
+	cfg := dev.Config{Ports: localcluster.DefaultPorts()}
+	level := nodeconfig.New().Flags.Lookup("log-level")
 	// At the info level, startup messages would bury the banner.
 	level.DefValue = "warn"
 	_ = level.Value.Set(level.DefValue) // a valid level
@@ -54,8 +54,8 @@ all of them until you move some. The others are called b, c and so on, and are i
   lockstepd dev --redis 127.0.0.1:6379`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if cmd.Flags().Changed("nodes") && (cfg.Nodes < 1 || cfg.Nodes > launch.MaxNodes) {
-				return usagef("dev: --nodes %d: want 1 to %d", cfg.Nodes, launch.MaxNodes)
+			if cmd.Flags().Changed("nodes") && (cfg.Nodes < 1 || cfg.Nodes > localcluster.MaxNodes) {
+				return usagef("dev: --nodes %d: want 1 to %d", cfg.Nodes, localcluster.MaxNodes)
 			}
 			if cmd.Flags().Changed("clusters") && (cfg.Clusters < 1 || cfg.Clusters > dev.MaxClusters) {
 				return usagef("dev: --clusters %d: want 1 to %d", cfg.Clusters, dev.MaxClusters)
@@ -114,7 +114,7 @@ type healthChecker struct {
 	steer bool
 }
 
-func (a *healthChecker) ask(ctx context.Context, l launch.Layout, p *launch.Plan) dev.Health {
+func (a *healthChecker) ask(ctx context.Context, l localcluster.Layout, p *localcluster.Plan) dev.Health {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.client == nil {

@@ -7,45 +7,45 @@ import (
 	"fmt"
 	"syscall"
 
-	"lockstep/cmd/internal/settings"
-	"lockstep/cmd/lockstepd/internal/exits"
-	"lockstep/internal/launch"
+	"lockstep/cmd/internal/nodeconfig"
+	"lockstep/cmd/lockstepd/internal/exitcode"
+	"lockstep/internal/localcluster"
 	"lockstep/nodes"
 	"lockstep/nodes/disk"
 )
 
 // codedError is an error with an exit code.
 type codedError struct {
-	code exits.Code
+	code exitcode.Code
 	err  error
 }
 
 func (e *codedError) Error() string { return e.err.Error() }
 func (e *codedError) Unwrap() error { return e.err }
 
-func coded(code exits.Code, format string, args ...any) error {
+func coded(code exitcode.Code, format string, args ...any) error {
 	return &codedError{code, fmt.Errorf(format, args...)}
 }
 
-func usagef(format string, args ...any) error { return coded(exits.Usage, format, args...) }
+func usagef(format string, args ...any) error { return coded(exitcode.Usage, format, args...) }
 
 // codeOf returns the exit code for an error.
-func codeOf(err error) exits.Code {
+func codeOf(err error) exitcode.Code {
 	var known *codedError
 	switch {
 	case errors.As(err, &known):
 		return known.code
-	case errors.Is(err, settings.ErrSettings), errors.Is(err, disk.ErrForeign), errors.Is(err, disk.ErrFormat):
-		return exits.Config
+	case errors.Is(err, nodeconfig.ErrSettings), errors.Is(err, disk.ErrForeign), errors.Is(err, disk.ErrFormat):
+		return exitcode.Config
 	case errors.Is(err, disk.ErrNoSpace), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		return exits.DiskFull
+		return exitcode.DiskFull
 	case errors.Is(err, disk.ErrDamaged), errors.Is(err, nodes.ErrOutdated), errors.Is(err, syscall.EIO):
-		return exits.Disk
-	case errors.Is(err, disk.ErrLocked), errors.Is(err, syscall.EADDRINUSE), errors.Is(err, launch.ErrBusy):
-		return exits.Busy
-	case errors.Is(err, launch.ErrPlan):
-		return exits.Config
+		return exitcode.Disk
+	case errors.Is(err, disk.ErrLocked), errors.Is(err, syscall.EADDRINUSE), errors.Is(err, localcluster.ErrBusy):
+		return exitcode.Busy
+	case errors.Is(err, localcluster.ErrPlan):
+		return exitcode.Config
 	default:
-		return exits.Failure
+		return exitcode.Failure
 	}
 }

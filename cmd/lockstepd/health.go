@@ -17,8 +17,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/cmd/internal/settings"
-	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/cmd/internal/nodeconfig"
+	"lockstep/cmd/lockstepd/internal/exitcode"
 	"lockstep/nodes"
 )
 
@@ -27,7 +27,7 @@ const maxHealth = 4 << 10
 
 // healthCommand returns `lockstepd health`. It reads the file standard if that exists and no flag replaces it.
 func healthCommand(stdout io.Writer, standard string) *cobra.Command {
-	loaded := settings.New()
+	loaded := nodeconfig.New()
 	var file string
 	var ready, mayStop bool
 	var timeout, wait time.Duration
@@ -91,7 +91,7 @@ clients to other nodes while it is not ready, but do not restart it: it may be w
 }
 
 // awaitAdmin repeats askAdmin until it succeeds, or wait has passed. Each attempt takes at most timeout.
-func awaitAdmin(ctx context.Context, admin settings.Admin, path string, timeout, wait time.Duration) (string, error) {
+func awaitAdmin(ctx context.Context, admin nodeconfig.Admin, path string, timeout, wait time.Duration) (string, error) {
 	for deadline := time.Now().Add(wait); ; {
 		attempt, cancel := context.WithTimeout(ctx, timeout)
 		answer, err := askAdmin(attempt, admin, path)
@@ -108,10 +108,10 @@ func awaitAdmin(ctx context.Context, admin settings.Admin, path string, timeout,
 }
 
 // askAdmin returns the answer of the node's admin HTTP server, or an error if the answer is not 200.
-func askAdmin(ctx context.Context, admin settings.Admin, path string) (string, error) {
+func askAdmin(ctx context.Context, admin nodeconfig.Admin, path string) (string, error) {
 	listen := admin.Listen
 	if listen == "" {
-		return "", coded(exits.Config, "health: admin.listen is empty: set it to an address such as 127.0.0.1:7421, and start the node again")
+		return "", coded(exitcode.Config, "health: admin.listen is empty: set it to an address such as 127.0.0.1:7421, and start the node again")
 	}
 	scheme := "http://"
 	if admin.TLS() {
@@ -119,7 +119,7 @@ func askAdmin(ctx context.Context, admin settings.Admin, path string) (string, e
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+local(listen)+path, nil)
 	if err != nil {
-		return "", coded(exits.Config, "health: admin.listen: %w", err)
+		return "", coded(exitcode.Config, "health: admin.listen: %w", err)
 	}
 	// No proxy: http_proxy in the environment is not meant for this machine.
 	response, err := (&http.Client{Transport: &http.Transport{
@@ -129,26 +129,26 @@ func askAdmin(ctx context.Context, admin settings.Admin, path string) (string, e
 	}}).Do(request)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return "", coded(exits.Failure, "health: no node is running here: nothing is listening on admin.listen, %s", listen)
+		return "", coded(exitcode.Failure, "health: no node is running here: nothing is listening on admin.listen, %s", listen)
 	case errors.Is(err, context.DeadlineExceeded):
-		return "", coded(exits.Failure, "health: the node did not answer in time on admin.listen, %s", listen)
+		return "", coded(exitcode.Failure, "health: the node did not answer in time on admin.listen, %s", listen)
 	case err != nil:
-		return "", coded(exits.Failure, "health: %w", err)
+		return "", coded(exitcode.Failure, "health: %w", err)
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxHealth))
 	if err != nil {
-		return "", coded(exits.Failure, "health: %w", err)
+		return "", coded(exitcode.Failure, "health: %w", err)
 	}
 	text := strings.TrimPrefix(strings.TrimSpace(string(body)), "nodes: ")
 	if response.StatusCode == http.StatusBadRequest && !admin.TLS() { // no node refuses the request itself
-		return "", coded(exits.Failure, "health: the node's admin server requires HTTPS: pass the node's configuration with --config")
+		return "", coded(exitcode.Failure, "health: the node's admin server requires HTTPS: pass the node's configuration with --config")
 	}
 	if response.StatusCode == http.StatusConflict {
-		return "", coded(exits.Failure, "health: %w", nodes.ErrFewVoters)
+		return "", coded(exitcode.Failure, "health: %w", nodes.ErrFewVoters)
 	}
 	if response.StatusCode != http.StatusOK {
-		return "", coded(exits.Failure, "health: %s", text)
+		return "", coded(exitcode.Failure, "health: %s", text)
 	}
 	return text, nil
 }
@@ -156,7 +156,7 @@ func askAdmin(ctx context.Context, admin settings.Admin, path string) (string, e
 // local returns the address at which this machine reaches a server that listens on all its addresses.
 func local(listen string) string {
 	host, port, err := net.SplitHostPort(listen)
-	if err == nil && settings.Anywhere(host) {
+	if err == nil && nodeconfig.Anywhere(host) {
 		return net.JoinHostPort("localhost", port)
 	}
 	return listen

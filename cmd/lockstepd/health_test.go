@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/cmd/lockstepd/internal/exitcode"
 )
 
 func TestHealth(t *testing.T) {
@@ -45,19 +45,19 @@ func TestHealth(t *testing.T) {
 
 	for _, c := range []struct {
 		name, args, want string
-		code             exits.Code
+		code             exitcode.Code
 	}{
-		{"runs", "--config " + file, "ok", exits.OK},
-		{"not ready", "--config " + file + " --ready", "no leader is known", exits.Failure},
-		{"listens on all addresses", "--admin-listen 0.0.0.0:" + port, "ok", exits.OK},
-		{"requires HTTPS", "--admin-listen 127.0.0.1:" + port, "pass the node's configuration with --config", exits.Failure},
-		{"flag before file", "--admin-listen " + closed.Addr().String() + " --config " + file, "no node is running here", exits.Failure},
-		{"silent", "--timeout 20ms --admin-listen " + silent.Addr().String(), "did not answer in time", exits.Failure},
-		{"no admin server", "--admin-listen=", "admin.listen is empty", exits.Config},
-		{"no file", "--config /no/such/file", "cannot read the configuration file", exits.Config},
-		{"two questions", "--ready --may-stop", "give either", exits.Usage},
-		{"never ready", "--config " + file + " --ready --wait 20ms", "no leader is known", exits.Failure},
-		{"no time", "--timeout 0s", "is not positive", exits.Usage},
+		{"runs", "--config " + file, "ok", exitcode.OK},
+		{"not ready", "--config " + file + " --ready", "no leader is known", exitcode.Failure},
+		{"listens on all addresses", "--admin-listen 0.0.0.0:" + port, "ok", exitcode.OK},
+		{"requires HTTPS", "--admin-listen 127.0.0.1:" + port, "pass the node's configuration with --config", exitcode.Failure},
+		{"flag before file", "--admin-listen " + closed.Addr().String() + " --config " + file, "no node is running here", exitcode.Failure},
+		{"silent", "--timeout 20ms --admin-listen " + silent.Addr().String(), "did not answer in time", exitcode.Failure},
+		{"no admin server", "--admin-listen=", "admin.listen is empty", exitcode.Config},
+		{"no file", "--config /no/such/file", "cannot read the configuration file", exitcode.Config},
+		{"two questions", "--ready --may-stop", "give either", exitcode.Usage},
+		{"never ready", "--config " + file + " --ready --wait 20ms", "no leader is known", exitcode.Failure},
+		{"no time", "--timeout 0s", "is not positive", exitcode.Usage},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out bytes.Buffer

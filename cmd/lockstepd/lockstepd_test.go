@@ -17,10 +17,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/internal/settings"
-	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/cmd/internal/nodeconfig"
+	"lockstep/cmd/lockstepd/internal/exitcode"
 	"lockstep/internal/clientconfig"
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 	"lockstep/nodes"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/group/raftwire"
@@ -29,27 +29,27 @@ import (
 func TestWrongUsage(t *testing.T) {
 	for _, c := range []struct {
 		name, args, want string
-		code             exits.Code
+		code             exitcode.Code
 	}{
-		{"typo in a command", "sevre", `did you mean "serve"?`, exits.Usage},
-		{"typo in a flag", "serve --confg x", `did you mean "--config"?`, exits.Usage},
-		{"typo in a command below another", "certs nod n1", `did you mean "node"?`, exits.Usage},
-		{"argument", "serve node.yaml", `unexpected argument "node.yaml"`, exits.Usage},
-		{"no duration", "serve --raft-leader-lease soon", "is not a duration", exits.Usage},
-		{"nothing configured", "serve", "node: is missing", exits.Config},
-		{"no file", "serve", "--config FILE", exits.Config},
-		{"nothing to recover from", "recover", "node: is missing", exits.Config},
-		{"no nodes", "dev --nodes 0", "--nodes 0: want 1 to 9", exits.Usage},
-		{"too many nodes", "dev --nodes 12", "--nodes 12: want 1 to 9", exits.Usage},
-		{"no level", "dev --log-level lound", "is not one of debug, info, warn, error", exits.Usage},
-		{"no node id", "certs node", "ID is missing", exits.Usage},
-		{"bad node id", "certs node N1", `"N1" is not a node ID`, exits.Usage},
-		{"bad name of a cluster", "certs init --cluster ../x", `"../x" is not a cluster name`, exits.Usage},
-		{"endpoint without a port", "certs client x --endpoints 10.0.0.1", "use host:port", exits.Usage},
-		{"nothing to renew", "certs renew", "DIR is missing", exits.Usage},
-		{"two authorities to use", "certs authority use a b", `unexpected argument "b"`, exits.Usage},
-		{"no authority to replace", "certs authority add --dir /no/such", "to create one: `lockstepd certs init`", exits.Config},
-		{"no authority", "certs client x --authority /no/such", "to create one: `lockstepd certs init`", exits.Config},
+		{"typo in a command", "sevre", `did you mean "serve"?`, exitcode.Usage},
+		{"typo in a flag", "serve --confg x", `did you mean "--config"?`, exitcode.Usage},
+		{"typo in a command below another", "certs nod n1", `did you mean "node"?`, exitcode.Usage},
+		{"argument", "serve node.yaml", `unexpected argument "node.yaml"`, exitcode.Usage},
+		{"no duration", "serve --raft-leader-lease soon", "is not a duration", exitcode.Usage},
+		{"nothing configured", "serve", "node: is missing", exitcode.Config},
+		{"no file", "serve", "--config FILE", exitcode.Config},
+		{"nothing to recover from", "recover", "node: is missing", exitcode.Config},
+		{"no nodes", "dev --nodes 0", "--nodes 0: want 1 to 9", exitcode.Usage},
+		{"too many nodes", "dev --nodes 12", "--nodes 12: want 1 to 9", exitcode.Usage},
+		{"no level", "dev --log-level lound", "is not one of debug, info, warn, error", exitcode.Usage},
+		{"no node id", "certs node", "ID is missing", exitcode.Usage},
+		{"bad node id", "certs node N1", `"N1" is not a node ID`, exitcode.Usage},
+		{"bad name of a cluster", "certs init --cluster ../x", `"../x" is not a cluster name`, exitcode.Usage},
+		{"endpoint without a port", "certs client x --endpoints 10.0.0.1", "use host:port", exitcode.Usage},
+		{"nothing to renew", "certs renew", "DIR is missing", exitcode.Usage},
+		{"two authorities to use", "certs authority use a b", `unexpected argument "b"`, exitcode.Usage},
+		{"no authority to replace", "certs authority add --dir /no/such", "to create one: `lockstepd certs init`", exitcode.Config},
+		{"no authority", "certs client x --authority /no/such", "to create one: `lockstepd certs init`", exitcode.Config},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out, errs bytes.Buffer
@@ -64,7 +64,7 @@ func TestClientFolderCanMove(t *testing.T) {
 	t.Chdir(t.TempDir())
 	says := func(args string) string {
 		var out, errs bytes.Buffer
-		require.Equal(t, exits.OK, run(strings.Fields(args), &out, &errs), errs.String())
+		require.Equal(t, exitcode.OK, run(strings.Fields(args), &out, &errs), errs.String())
 		return out.String()
 	}
 	says("certs init --cluster orders")
@@ -96,7 +96,7 @@ func TestReplacingTheAuthoritySaysWhatIsNext(t *testing.T) {
 	t.Chdir(t.TempDir())
 	says := func(args string) string {
 		var out, errs bytes.Buffer
-		require.Equal(t, exits.OK, run(strings.Fields(args), &out, &errs), errs.String())
+		require.Equal(t, exitcode.OK, run(strings.Fields(args), &out, &errs), errs.String())
 		return out.String()
 	}
 	says("certs init --cluster orders")
@@ -112,7 +112,7 @@ func TestReplacingTheAuthoritySaysWhatIsNext(t *testing.T) {
 	assert.NotContains(t, says("certs authority drop"), "Next:")
 
 	var out, errs bytes.Buffer
-	assert.Equal(t, exits.Config, run([]string{"certs", "renew", "elsewhere", "n1"}, &out, &errs))
+	assert.Equal(t, exitcode.Config, run([]string{"certs", "renew", "elsewhere", "n1"}, &out, &errs))
 	assert.Contains(t, errs.String(), "elsewhere has neither node.pem nor client.pem")
 	assert.Contains(t, out.String(), "n1: renewed", "the others are renewed")
 }
@@ -120,7 +120,7 @@ func TestReplacingTheAuthoritySaysWhatIsNext(t *testing.T) {
 // The directory of another node may be the only copy of its data.
 func TestDirectoryOfAnotherNodeIsNotToBeRemoved(t *testing.T) {
 	logger := slog.New(slog.DiscardHandler)
-	s := settings.New()
+	s := nodeconfig.New()
 	s.Node, s.Cluster, s.Data, s.Disk.MinFree = "n2", "orders", t.TempDir(), 0
 	d, err := openDirectory(&s.Settings, logger)
 	require.NoError(t, err)
@@ -133,7 +133,7 @@ func TestDirectoryOfAnotherNodeIsNotToBeRemoved(t *testing.T) {
 		_, err = openDirectory(&s.Settings, logger)
 		require.ErrorContains(t, err, "is the data directory of node n2")
 		require.ErrorContains(t, err, "Do not remove")
-		assert.Equal(t, exits.Config, codeOf(err))
+		assert.Equal(t, exitcode.Config, codeOf(err))
 		if running {
 			require.NoError(t, d.Close())
 		}
@@ -144,19 +144,19 @@ func TestCodes(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		err  error
-		want exits.Code
+		want exitcode.Code
 	}{
-		{"settings", settings.ErrSettings, exits.Config},
-		{"foreign directory", disk.ErrForeign, exits.Config},
-		{"directory in use", disk.ErrLocked, exits.Busy},
-		{"damaged", disk.ErrDamaged, exits.Disk},
-		{"old copy", nodes.ErrOutdated, exits.Disk},
-		{"too little space", disk.ErrNoSpace, exits.DiskFull},
-		{"no space", &os.PathError{Op: "write", Err: syscall.ENOSPC}, exits.DiskFull},
-		{"failing disk", &os.PathError{Op: "sync", Err: syscall.EIO}, exits.Disk},
-		{"dev directory in use", launch.ErrBusy, exits.Busy},
-		{"dev directory of something else", launch.ErrPlan, exits.Config},
-		{"anything else", errors.New("?"), exits.Failure},
+		{"settings", nodeconfig.ErrSettings, exitcode.Config},
+		{"foreign directory", disk.ErrForeign, exitcode.Config},
+		{"directory in use", disk.ErrLocked, exitcode.Busy},
+		{"damaged", disk.ErrDamaged, exitcode.Disk},
+		{"old copy", nodes.ErrOutdated, exitcode.Disk},
+		{"too little space", disk.ErrNoSpace, exitcode.DiskFull},
+		{"no space", &os.PathError{Op: "write", Err: syscall.ENOSPC}, exitcode.DiskFull},
+		{"failing disk", &os.PathError{Op: "sync", Err: syscall.EIO}, exitcode.Disk},
+		{"dev directory in use", localcluster.ErrBusy, exitcode.Busy},
+		{"dev directory of something else", localcluster.ErrPlan, exitcode.Config},
+		{"anything else", errors.New("?"), exitcode.Failure},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			assert.Equal(t, c.want, codeOf(fmt.Errorf("wrapped: %w", c.err)))
@@ -166,31 +166,31 @@ func TestCodes(t *testing.T) {
 
 // 203.0.113.7 belongs to documents, so no machine has it.
 func TestAddressOfAnotherMachineMayComeLater(t *testing.T) {
-	for _, s := range []settings.Settings{
+	for _, s := range []nodeconfig.Settings{
 		{Listen: "203.0.113.7:7411"},
-		{Listen: "127.0.0.1:0", Admin: settings.Admin{Listen: "203.0.113.7:7421"}},
+		{Listen: "127.0.0.1:0", Admin: nodeconfig.Admin{Listen: "203.0.113.7:7421"}},
 	} {
 		_, err := listen(&s)
 		require.ErrorContains(t, err, "this machine does not have the address of 203.0.113.7:74")
-		assert.Equal(t, exits.Busy, codeOf(err))
+		assert.Equal(t, exitcode.Busy, codeOf(err))
 	}
 }
 
 func TestHaltCodes(t *testing.T) {
-	const segment = settings.Bytes(16 << 20)
+	const segment = nodeconfig.Bytes(16 << 20)
 	for _, c := range []struct {
 		name   string
 		reason error
-		free   settings.Bytes
-		want   exits.Code
+		free   nodeconfig.Bytes
+		want   exitcode.Code
 	}{
-		{"full", &raftwire.StoreError{Err: syscall.ENOSPC}, 1 << 40, exits.DiskFull},
-		{"full, said otherwise", &raftwire.StoreError{Err: errors.New("segment is sealed")}, 1 << 20, exits.DiskFull},
-		{"failed sync", &raftwire.StoreError{Err: syscall.EIO}, 1 << 40, exits.Disk},
-		{"stalled", &raftwire.StoreError{Err: errors.New("a write has taken longer than 10s")}, 1 << 40, exits.Disk},
-		{"old copy", nodes.ErrOutdated, 1 << 40, exits.Disk},
-		{"watchdog", errors.New("the leadership-transfer flag sticks"), 1 << 40, exits.Halted},
-		{"words decide nothing", errors.New("the store on this disk: no space left on device"), 1 << 40, exits.Halted},
+		{"full", &raftwire.StoreError{Err: syscall.ENOSPC}, 1 << 40, exitcode.DiskFull},
+		{"full, said otherwise", &raftwire.StoreError{Err: errors.New("segment is sealed")}, 1 << 20, exitcode.DiskFull},
+		{"failed sync", &raftwire.StoreError{Err: syscall.EIO}, 1 << 40, exitcode.Disk},
+		{"stalled", &raftwire.StoreError{Err: errors.New("a write has taken longer than 10s")}, 1 << 40, exitcode.Disk},
+		{"old copy", nodes.ErrOutdated, 1 << 40, exitcode.Disk},
+		{"watchdog", errors.New("the leadership-transfer flag sticks"), 1 << 40, exitcode.Halted},
+		{"words decide nothing", errors.New("the store on this disk: no space left on device"), 1 << 40, exitcode.Halted},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			assert.Equal(t, c.want, haltCode(c.reason, c.free, segment))
@@ -202,6 +202,6 @@ func TestHaltCodes(t *testing.T) {
 func TestReferenceIsDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reference.md")
 	require.NoError(t, err)
-	require.Contains(t, string(page), settings.Reference(),
-		"docs/reference.md: replace the table of options by this:\n%s", settings.Reference())
+	require.Contains(t, string(page), nodeconfig.Reference(),
+		"docs/reference.md: replace the table of options by this:\n%s", nodeconfig.Reference())
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/cmd/internal/render"
-	"lockstep/cmd/internal/settings"
 	"lockstep/cmd/internal/version"
-	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/cmd/lockstepd/internal/exitcode"
 )
 
 func main() {
@@ -24,16 +24,16 @@ func main() {
 }
 
 // run executes the command line and returns the exit code.
-func run(args []string, stdout, stderr io.Writer) exits.Code {
+func run(args []string, stdout, stderr io.Writer) exitcode.Code {
 	root := rootCommand(stdout, stderr)
 	root.SetArgs(args)
 	err := root.Execute()
 	if err == nil {
-		return exits.OK
+		return exitcode.OK
 	}
 	if errors.As(err, new(cmdline.UsageError)) { // it begins with the name of this program
 		fmt.Fprintln(stderr, err)
-		return exits.Usage
+		return exitcode.Usage
 	}
 	notef(stderr, "%s", render.Lines(err.Error()))
 	return codeOf(err)
@@ -60,7 +60,7 @@ directory in use; 78 configuration, certificates or data directory unusable.`,
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return usagef("%s: %w", cmd.Name(), cmdline.SuggestFlag(cmd, err))
 	})
-	root.AddCommand(serveCommand(stdout, stderr), healthCommand(stdout, settings.StandardFile), devCommand(stdout), certsCommand(stdout),
+	root.AddCommand(serveCommand(stdout, stderr), healthCommand(stdout, nodeconfig.StandardFile), devCommand(stdout), certsCommand(stdout),
 		prestopCommand(stdout), recoverCommand(stdout), backupCommand(stdout, stderr), cmdline.ManualCommand("lockstepd", version.String()))
 	version.AddTo(root, "", noArgs)
 	cmdline.ExtendDurationFlags(root)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 )
 
 const (
@@ -32,9 +32,9 @@ func heapLimit() int64 {
 }
 
 // sharesFor returns the limits on connections, streams and buffers for a heap of this many bytes.
-func sharesFor(heap int64) share.Limits {
+func sharesFor(heap int64) fairshare.Limits {
 	heap = min(max(heap, minHeap), maxHeap)
-	limits := share.DefaultLimits()
+	limits := fairshare.DefaultLimits()
 	for kind, limit := range limits {
 		limits[kind] = (limit*heap + maxHeap - 1) / maxHeap
 	}

@@ -8,16 +8,16 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"lockstep/cmd/internal/settings"
-	"lockstep/nodes/share"
+	"lockstep/cmd/internal/nodeconfig"
+	"lockstep/nodes/fairshare"
 )
 
 func TestLimitsFollowTheMemory(t *testing.T) {
 	if !inSubprocess(t, "GOMEMLIMIT=1536MiB") {
 		return
 	}
-	assert.EqualValues(t, 2048, nodeConfig(new(settings.Settings)).Shares[share.Connections])
-	assert.Equal(t, share.DefaultLimits(), sharesFor(math.MaxInt64))
-	assert.EqualValues(t, 8<<20, sharesFor(1)[share.Answers])
-	assert.EqualValues(t, 1, sharesFor(1)[share.Searches])
+	assert.EqualValues(t, 2048, nodeConfig(new(nodeconfig.Settings)).Shares[fairshare.Connections])
+	assert.Equal(t, fairshare.DefaultLimits(), sharesFor(math.MaxInt64))
+	assert.EqualValues(t, 8<<20, sharesFor(1)[fairshare.Answers])
+	assert.EqualValues(t, 1, sharesFor(1)[fairshare.Searches])
 }

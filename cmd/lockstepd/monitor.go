@@ -5,14 +5,14 @@ package main
 import (
 	"os"
 
-	"lockstep/cmd/internal/settings"
+	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/cmd/internal/version"
 	"lockstep/cmd/lockstepd/internal/metrics"
 	"lockstep/cmd/lockstepd/internal/report"
 )
 
 // monitor attaches the metrics to a node that does not run yet, and returns the writer of its bug reports.
-func monitor(s *settings.Loaded, d adminDeps, log *report.Log) *report.Reporter {
+func monitor(s *nodeconfig.Loaded, d adminDeps, log *report.Log) *report.Reporter {
 	d.measured.Attach(metrics.Deps{
 		Node: s.Node, Cluster: s.Cluster, Version: version.String(),
 		Stats: d.node.Stats, Ready: d.node.Ready, Lag: d.node.Lag, Blocked: d.node.Blocked,

@@ -16,11 +16,11 @@ import (
 	"syscall"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/cmd/internal/backups"
-	"lockstep/cmd/internal/settings"
+	"lockstep/cmd/internal/backupfiles"
+	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/cmd/internal/version"
 	"lockstep/cmd/lockstepd/internal/adminserver"
-	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/cmd/lockstepd/internal/exitcode"
 	"lockstep/cmd/lockstepd/internal/metrics"
 	"lockstep/cmd/lockstepd/internal/otlp"
 	"lockstep/cmd/lockstepd/internal/report"
@@ -30,18 +30,18 @@ import (
 	"lockstep/nodes/audit"
 	"lockstep/nodes/audit/auditlog"
 	"lockstep/nodes/disk"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/raftwire"
-	"lockstep/nodes/share"
-	"lockstep/transport/choice"
+	"lockstep/transport/authn"
 	"lockstep/transport/clocks/system"
-	"lockstep/transport/proxy"
+	"lockstep/transport/proxyproto"
 	"lockstep/transport/quic"
-	"lockstep/transport/secure"
+	"lockstep/transport/quictcp"
 	"lockstep/transport/tcp"
 )
 
 // runNode creates a node from its settings and runs it until ctx ends.
-func runNode(ctx context.Context, loaded *settings.Loaded, stderr io.Writer) (err error) {
+func runNode(ctx context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) (err error) {
 	s, recentLog := &loaded.Settings, new(report.Log)
 	logger := newLogger(s, io.MultiWriter(recentLog, stderr))
 	identity, err := newIdentity(s, logger)
@@ -83,11 +83,11 @@ func runNode(ctx context.Context, loaded *settings.Loaded, stderr io.Writer) (er
 		}
 	}
 	clocks := system.Clocks()
-	gate := secure.New(secure.Deps{Credentials: identity.Current, Logger: logger, Refused: refused})
-	transports, with := choice.DefaultConfig(s.Transport), choice.Deps{Auth: gate, UDP: ports.sockets, TCP: ports}
+	gate := authn.New(authn.Deps{Credentials: identity.Current, Logger: logger, Refused: refused})
+	transports, with := quictcp.DefaultConfig(s.Transport), quictcp.Deps{Auth: gate, UDP: ports.sockets, TCP: ports}
 	transports.TCP.MaxSockets, with.Full = spareDescriptors(transports.TCP.MaxSockets, ports.redis != nil, logger)
-	transports.TCP.Proxies = tcp.Proxies{From: s.Proxy.From, ReadHeader: proxy.ReadHeader}
-	network, err := choice.New(transports, with)
+	transports.TCP.Proxies = tcp.Proxies{From: s.Proxy.From, ReadHeader: proxyproto.ReadHeader}
+	network, err := quictcp.New(transports, with)
 	if err != nil {
 		return err
 	}
@@ -117,17 +117,17 @@ func runNode(ctx context.Context, loaded *settings.Loaded, stderr io.Writer) (er
 		},
 	})
 	if err != nil {
-		return &codedError{exits.Config, err}
+		return &codedError{exitcode.Config, err}
 	}
 	watched := adminDeps{node: node, measured: measured, directory: directory, identity: identity, own: own, gate: gate}
 	reporter = monitor(loaded, watched, recentLog)
 	tuneGC()
 	if heap := heapLimit(); heap < maxHeap {
-		logger.Info("the limits for clients follow the memory limit", "heap_bytes", heap, "connections", cfg.Shares[share.Connections])
+		logger.Info("the limits for clients follow the memory limit", "heap_bytes", heap, "connections", cfg.Shares[fairshare.Connections])
 	}
 	api := httpapi.New(httpapi.Config{Origins: s.HTTP.Origins}, node, clocks.Mono, logger)
 	defer api.Close()
-	gate.SetGateway(func(v *secure.GatewayConn) { api.Serve(v) })
+	gate.SetGateway(func(v *authn.GatewayConn) { api.Serve(v) })
 	if ports.admin != nil {
 		adminConfig.Access.Revoked = node.Revoked
 		server := adminserver.New(adminConfig, adminHandler(s, watched), logger)
@@ -148,7 +148,7 @@ func runNode(ctx context.Context, loaded *settings.Loaded, stderr io.Writer) (er
 }
 
 // configFor returns the configuration of the node that runs on a directory. The audit log must not be open yet.
-func configFor(s *settings.Settings, directory *disk.Directory) (cfg nodes.Config, err error) {
+func configFor(s *nodeconfig.Settings, directory *disk.Directory) (cfg nodes.Config, err error) {
 	cfg = nodeConfig(s)
 	cfg.Epoch = directory.Identity().Epoch
 	if hasState(directory.Stores()) {
@@ -170,8 +170,8 @@ func hasState(stores raftwire.Stores) bool {
 }
 
 // scheduleOf returns the schedule of the node's backups. Nodes may share a directory.
-func scheduleOf(s *settings.Settings, node *nodes.Node, measured *metrics.Metrics, logger *slog.Logger) *backups.Schedule {
-	return &backups.Schedule{
+func scheduleOf(s *nodeconfig.Settings, node *nodes.Node, measured *metrics.Metrics, logger *slog.Logger) *backupfiles.Schedule {
+	return &backupfiles.Schedule{
 		Directory: s.Backup.Directory, Series: s.Cluster + "-" + s.Node,
 		Every: s.Backup.Every, Keep: int(s.Backup.Keep), MinFree: uint64(s.Disk.MinFree), Free: disk.Free,
 		Source: node.Backup, Logger: logger,
@@ -189,7 +189,7 @@ func scheduleOf(s *settings.Settings, node *nodes.Node, measured *metrics.Metric
 }
 
 // nodeConfig converts the settings to the configuration of package nodes.
-func nodeConfig(s *settings.Settings) nodes.Config {
+func nodeConfig(s *nodeconfig.Settings) nodes.Config {
 	cfg := nodes.DefaultConfig()
 	cfg.Config = s.Raft
 	cfg.Node = s.Node
@@ -207,7 +207,7 @@ func nodeConfig(s *settings.Settings) nodes.Config {
 	return cfg
 }
 
-func openDirectory(s *settings.Settings, logger *slog.Logger) (*disk.Directory, error) {
+func openDirectory(s *nodeconfig.Settings, logger *slog.Logger) (*disk.Directory, error) {
 	if err := checkOwner(s.Data); err != nil {
 		return nil, err
 	}
@@ -224,18 +224,18 @@ func openDirectory(s *settings.Settings, logger *slog.Logger) (*disk.Directory, 
 
 // directoryError says whose directory it is, if it is not this node's. It may be the only copy of another node's data, so
 // nobody should remove it to make this node start.
-func directoryError(s *settings.Settings, err error) error {
+func directoryError(s *nodeconfig.Settings, err error) error {
 	have, unreadable := disk.ReadIdentity(s.Data)
 	taken := errors.Is(err, disk.ErrForeign) || errors.Is(err, disk.ErrLocked)
 	switch {
 	case taken && unreadable == nil && (have.Node != s.Node || have.Cluster != s.Cluster):
-		return coded(exits.Config, "data: %s is the data directory of node %s of cluster %q, but this is node %s of cluster %q: "+
+		return coded(exitcode.Config, "data: %s is the data directory of node %s of cluster %q, but this is node %s of cluster %q: "+
 			"name the directory of this node, or correct node and cluster. Do not remove %s, unless %s has never been in use",
 			s.Data, have.Node, have.Cluster, s.Node, s.Cluster, s.Data, have.Node)
 	case errors.Is(err, disk.ErrLocked):
 		return fmt.Errorf("data directory %s: %w: this node is already running, or a command is reading its data", s.Data, disk.ErrLocked)
 	case errors.Is(err, fs.ErrPermission):
-		return coded(exits.Config, "data directory %s: %w; to change its owner: chown -R %s %s", s.Data, err, userName(os.Geteuid()), s.Data)
+		return coded(exitcode.Config, "data directory %s: %w; to change its owner: chown -R %s %s", s.Data, err, userName(os.Geteuid()), s.Data)
 	default:
 		return fmt.Errorf("data directory %s: %w", s.Data, err)
 	}
@@ -252,7 +252,7 @@ type ports struct {
 	redis   net.Listener
 }
 
-func listen(s *settings.Settings) (*ports, error) {
+func listen(s *nodeconfig.Settings) (*ports, error) {
 	p := &ports{address: s.Listen}
 	var err error
 	p.udp, err = quic.UDP(s.Listen)
@@ -285,13 +285,13 @@ func listen(s *settings.Settings) (*ports, error) {
 func portError(key, address string, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRNOTAVAIL): // perhaps not yet: the network of a machine that starts can be late
-		return coded(exits.Busy, "%s: this machine does not have the address of %s: "+
+		return coded(exitcode.Busy, "%s: this machine does not have the address of %s: "+
 			"is this the configuration of another machine? `ip address` shows the addresses; 0.0.0.0 stands for all of them", key, address)
 	case errors.Is(err, syscall.EADDRINUSE):
-		return coded(exits.Busy,
+		return coded(exitcode.Busy,
 			"%s: %s is in use by another process: end that process (`ss -ulpn` and `ss -tlpn` show it), or choose another address", key, address)
 	}
-	return coded(exits.Config, "%s: cannot listen on %s: %w", key, address, err)
+	return coded(exitcode.Config, "%s: cannot listen on %s: %w", key, address, err)
 }
 
 // sockets returns the open socket for the node's address, and opens new ones for other addresses.
@@ -324,40 +324,40 @@ func (p *ports) Close() {
 }
 
 // halt ends the process at once, because continuing could violate a guarantee.
-func halt(stderr io.Writer, node string, reason error, code exits.Code) {
+func halt(stderr io.Writer, node string, reason error, code exitcode.Code) {
 	fmt.Fprintf(stderr, "lockstepd: %s has halted: %s\nlockstepd: %s\n", node, reason, advice(code))
 	os.Exit(int(code))
 }
 
 // free returns the free space on the node's disk.
-func free(d *disk.Directory) settings.Bytes {
+func free(d *disk.Directory) nodeconfig.Bytes {
 	bytes, err := d.Free()
 	if err != nil {
-		return settings.Bytes(math.MaxUint64) // unknown: assume that there is enough
+		return nodeconfig.Bytes(math.MaxUint64) // unknown: assume that there is enough
 	}
-	return settings.Bytes(bytes)
+	return nodeconfig.Bytes(bytes)
 }
 
 // haltCode distinguishes disk problems from other reasons to halt. The log allocates whole
 // segments, and its error does not say that the disk is full. haltCode therefore also compares the
 // free space with the size of a segment.
-func haltCode(reason error, free, segment settings.Bytes) exits.Code {
+func haltCode(reason error, free, segment nodeconfig.Bytes) exitcode.Code {
 	_, store := errors.AsType[*raftwire.StoreError](reason)
 	switch code := codeOf(reason); {
-	case code == exits.DiskFull, free < segment:
-		return exits.DiskFull
-	case code == exits.Disk, store:
-		return exits.Disk
+	case code == exitcode.DiskFull, free < segment:
+		return exitcode.DiskFull
+	case code == exitcode.Disk, store:
+		return exitcode.Disk
 	default:
-		return exits.Halted
+		return exitcode.Halted
 	}
 }
 
-func advice(code exits.Code) string {
+func advice(code exitcode.Code) string {
 	switch code { //nolint:exhaustive // the other codes do not mean a halt
-	case exits.DiskFull:
+	case exitcode.DiskFull:
 		return "free some disk space, then start the node again; no acknowledged data is lost"
-	case exits.Disk:
+	case exitcode.Disk:
 		return "check the disk before you start the node again (docs/repair.md); the other nodes have all acknowledged data"
 	default:
 		return "start the node again; no acknowledged data is lost"
@@ -365,7 +365,7 @@ func advice(code exits.Code) string {
 }
 
 // openAudit opens the audit log. It returns nil if the node keeps none.
-func openAudit(s *settings.Settings, epoch uint64, logger *slog.Logger) (*auditlog.Log, error) {
+func openAudit(s *nodeconfig.Settings, epoch uint64, logger *slog.Logger) (*auditlog.Log, error) {
 	if s.Audit.Size == 0 {
 		return nil, nil
 	}
@@ -375,7 +375,7 @@ func openAudit(s *settings.Settings, epoch uint64, logger *slog.Logger) (*auditl
 	}, logger)
 	switch {
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
-		return nil, coded(exits.Config, "audit.directory: %w (to run without an audit log, set audit.size to 0B)", err)
+		return nil, coded(exitcode.Config, "audit.directory: %w (to run without an audit log, set audit.size to 0B)", err)
 	case err != nil: // the disk: the service must not depend on this log
 		logger.Error("the audit log is disabled until this node restarts", "reason", err)
 	}

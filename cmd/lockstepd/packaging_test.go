@@ -18,8 +18,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/internal/settings"
-	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/cmd/internal/nodeconfig"
+	"lockstep/cmd/lockstepd/internal/exitcode"
 )
 
 // The files in packaging start this program with flags, paths, ports and users. These tests compare them
@@ -50,11 +50,11 @@ func accepts(t *testing.T, line []string) string {
 }
 
 // validateConfig checks a configuration file together with flags of `lockstepd serve`.
-func validateConfig(t *testing.T, content string, flags ...string) *settings.Loaded {
+func validateConfig(t *testing.T, content string, flags ...string) *nodeconfig.Loaded {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "node.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(content), 0o600))
-	loaded := settings.New()
+	loaded := nodeconfig.New()
 	require.NoError(t, loaded.Flags.Parse(flags))
 	require.NoError(t, loaded.ReadFile(file))
 	require.NoError(t, loaded.Validate())
@@ -84,13 +84,13 @@ func TestSystemdUnit(t *testing.T) {
 	assert.Equal(t, []string{"notify"}, u["Type"])
 
 	var never []string
-	for code := exits.Code(0); code < 128; code++ {
+	for code := exitcode.Code(0); code < 128; code++ {
 		if !code.Restart() {
 			never = append(never, strconv.Itoa(int(code)))
 		}
 	}
 	assert.Equal(t, never, strings.Fields(u["RestartPreventExitStatus"][0]))
-	for key, least := range map[string]time.Duration{"TimeoutStopSec": settings.Default().Stop.Timeout, "WatchdogSec": 10 * notifyInterval} {
+	for key, least := range map[string]time.Duration{"TimeoutStopSec": nodeconfig.Default().Stop.Timeout, "WatchdogSec": 10 * notifyInterval} {
 		limit, err := time.ParseDuration(u[key][0])
 		require.NoError(t, err)
 		assert.Greater(t, limit, least, key)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/cmd/internal/settings"
+	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/nodes"
 )
 
@@ -26,7 +26,7 @@ const (
 
 // prestopCommand returns `lockstepd prestop`. It reads no configuration file, because that may already be the next version's.
 func prestopCommand(stdout io.Writer) *cobra.Command {
-	loaded := settings.New()
+	loaded := nodeconfig.New()
 	cmd := &cobra.Command{
 		Use:   "prestop",
 		Short: "Wait while the quorum needs the node on this machine",

@@ -18,9 +18,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"lockstep/cmd/internal/settings"
-	"lockstep/cmd/lockstepd/internal/exits"
-	"lockstep/cmd/lockstepd/internal/survivors"
+	"lockstep/cmd/internal/nodeconfig"
+	"lockstep/cmd/lockstepd/internal/exitcode"
+	"lockstep/cmd/lockstepd/internal/livenodes"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/disk/offline"
 	"lockstep/nodes/group/epoch"
@@ -33,7 +33,7 @@ import (
 var recoverFlags = []string{"node", "cluster", "data", "listen", "advertise", "tls-ca", "tls-certificate", "tls-key"}
 
 func recoverCommand(stdout io.Writer) *cobra.Command {
-	loaded := settings.New()
+	loaded := nodeconfig.New()
 	var file string
 	var accept bool
 	cmd := &cobra.Command{
@@ -61,7 +61,7 @@ All options of "lockstepd serve" are accepted.`,
   lockstepd recover --config node.yaml --accept-loss    # on one node only`,
 		Args: noArgs,
 	}
-	keepLeases := settings.KeepLeasesFlag(cmd.Flags())
+	keepLeases := nodeconfig.KeepLeasesFlag(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := load(loaded, file); err != nil {
 			return err
@@ -76,19 +76,19 @@ All options of "lockstepd serve" are accepted.`,
 }
 
 // recoverFrom reports what the data directory has. If the loss is accepted, it begins a new epoch.
-func recoverFrom(ctx context.Context, s *settings.Settings, file string, accept bool, keepLeases time.Duration, out io.Writer) error {
+func recoverFrom(ctx context.Context, s *nodeconfig.Settings, file string, accept bool, keepLeases time.Duration, out io.Writer) error {
 	quiet := slog.New(slog.DiscardHandler)
 	have, err := offline.Read(s.Data, quiet)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, epoch.ErrEmpty):
-		return coded(exits.Config, "recover: %s contains no cluster data: run this on a node whose disk survived", s.Data)
+		return coded(exitcode.Config, "recover: %s contains no cluster data: run this on a node whose disk survived", s.Data)
 	case errors.Is(err, disk.ErrLocked):
 		return fmt.Errorf("recover: %w: a node is running on it; "+
 			"`lockstep status` says whether a majority is left, and if not, stop this node first", err)
 	case err != nil:
 		return fmt.Errorf("recover: %w", err)
 	case have.Identity.Node != s.Node || have.Identity.Cluster != s.Cluster:
-		return coded(exits.Config, "recover: %s belongs to node %s of cluster %s, but the configuration is for node %s of cluster %s: check both",
+		return coded(exitcode.Config, "recover: %s belongs to node %s of cluster %s, but the configuration is for node %s of cluster %s: check both",
 			s.Data, have.Identity.Node, have.Identity.Cluster, s.Node, s.Cluster)
 	}
 	others := slices.DeleteFunc(slices.Clone(have.End.Servers), func(m raftwire.Server) bool { return !m.Voter || m.Node == s.Node })
@@ -96,7 +96,7 @@ func recoverFrom(ctx context.Context, s *settings.Settings, file string, accept 
 	for _, m := range others {
 		rivals[m.Node] = m.Address
 	}
-	run, err := survivors.Find(ctx, "lockstepd recover", s.Cluster, func() (*certs.Credentials, error) { return credentials(s) }, rivals)
+	run, err := livenodes.Find(ctx, "lockstepd recover", s.Cluster, func() (*certs.Credentials, error) { return credentials(s) }, rivals)
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func recoverFrom(ctx context.Context, s *settings.Settings, file string, accept 
 `, s.Node, s.Cluster, s.Data, have.End.Index, have.End.Term, have.Saved.UTC().Format("2006-01-02 15:04:05 MST"),
 		have.Engine.Epoch(), counts.Locks, counts.Sessions, counts.Leases, counts.Values, have.Engine.LastToken(),
 		describeMembers(have.End.Servers, run))
-	if err := checkRecoveryNeeded(s.Node, survivors.Node{Term: have.End.Term, Index: have.End.Index, Epoch: have.Engine.Epoch()},
+	if err := checkRecoveryNeeded(s.Node, livenodes.Node{Term: have.End.Term, Index: have.End.Index, Epoch: have.Engine.Epoch()},
 		others, run); err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ Nothing has been changed. To begin a new epoch with this data, on this node only
 		Others: rivals, Now: time.Now(), KeepLeases: keepLeases, Rand: system.Rand(),
 	}, quiet)
 	if errors.Is(err, epoch.ErrClock) {
-		return coded(exits.Config, "recover: %w", err)
+		return coded(exitcode.Config, "recover: %w", err)
 	}
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)
@@ -155,26 +155,26 @@ and again after step 3 for the new addresses:  lockstep routes sync
 }
 
 // checkRecoveryNeeded returns an error if the cluster can go on without this node's data, or better with that of another one.
-func checkRecoveryNeeded(node string, own survivors.Node, others []raftwire.Server, run map[string]survivors.Node) error {
+func checkRecoveryNeeded(node string, own livenodes.Node, others []raftwire.Server, run map[string]livenodes.Node) error {
 	for _, m := range others {
 		if run[m.Node].Epoch > own.Epoch {
-			return coded(exits.Config, "recover: %s has already begun epoch %d, and the cluster continues there: "+
+			return coded(exitcode.Config, "recover: %s has already begun epoch %d, and the cluster continues there: "+
 				"remove the data directory of %s, and run `lockstep members add %s ADDRESS`",
 				m.Node, run[m.Node].Epoch, node, node)
 		}
 	}
 	if 2*(len(run)+1) > len(others)+1 {
-		return coded(exits.Config, "recover: a majority of the voters is left: start %s with its data directory, and nothing is lost; "+
+		return coded(exitcode.Config, "recover: a majority of the voters is left: start %s with its data directory, and nothing is lost; "+
 			"to replace the lost disks: `lockstep members replace --help`", node)
 	}
 	for _, m := range others {
 		theirs := run[m.Node]
 		switch {
 		case theirs.Refuses != "":
-			return coded(exits.Config, "recover: %s is running, but did not report its data (%s): "+
+			return coded(exitcode.Config, "recover: %s is running, but did not report its data (%s): "+
 				"stop it, and compare its data with `lockstepd recover` there", m.Node, theirs.Refuses)
 		case cmp.Or(cmp.Compare(theirs.Term, own.Term), cmp.Compare(theirs.Index, own.Index)) > 0:
-			return coded(exits.Config,
+			return coded(exitcode.Config,
 				"recover: %s has more data, up to entry %d of term %d: stop it, and run this command there", m.Node, theirs.Index, theirs.Term)
 		}
 	}
@@ -183,9 +183,9 @@ func checkRecoveryNeeded(node string, own survivors.Node, others []raftwire.Serv
 
 // addressOf returns the node's address from its configuration. If the node listens on all addresses and
 // advertises none, the cluster knows the right one.
-func addressOf(s *settings.Settings, members []raftwire.Server) string {
+func addressOf(s *nodeconfig.Settings, members []raftwire.Server) string {
 	own := s.AdvertiseAddress()
-	if host, _, err := net.SplitHostPort(own); err == nil && !settings.Anywhere(host) {
+	if host, _, err := net.SplitHostPort(own); err == nil && !nodeconfig.Anywhere(host) {
 		return own
 	}
 	if i := slices.IndexFunc(members, func(m raftwire.Server) bool { return m.Node == s.Node }); i >= 0 {
@@ -202,7 +202,7 @@ func configFlag(file string) string {
 }
 
 // describeMembers names the members, with what is known about each.
-func describeMembers(members []raftwire.Server, run map[string]survivors.Node) string {
+func describeMembers(members []raftwire.Server, run map[string]livenodes.Node) string {
 	var all []string
 	for _, m := range members {
 		what := m.Node + " at " + m.Address

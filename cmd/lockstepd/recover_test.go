@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"lockstep/cmd/internal/settings"
-	"lockstep/cmd/lockstepd/internal/survivors"
+	"lockstep/cmd/internal/nodeconfig"
+	"lockstep/cmd/lockstepd/internal/livenodes"
 	"lockstep/nodes/group/raftwire"
 )
 
@@ -22,7 +22,7 @@ func TestRecoveredNodeHasAnAddressThatOthersReach(t *testing.T) {
 		{"10.0.0.9:7411", "", "10.0.0.9:7411"},
 		{"0.0.0.0:7411", "n2.example.org:7411", "n2.example.org:7411"},
 	} {
-		s := &settings.Settings{Node: "n2", Listen: c.listen, Advertise: c.advertise}
+		s := &nodeconfig.Settings{Node: "n2", Listen: c.listen, Advertise: c.advertise}
 		assert.Equal(t, c.want, addressOf(s, members), "%+v", c)
 	}
 }
@@ -31,26 +31,26 @@ func TestRecoveredNodeHasAnAddressThatOthersReach(t *testing.T) {
 func TestRecoveryThatIsNotNeeded(t *testing.T) {
 	others := []raftwire.Server{{Node: "n2"}, {Node: "n3"}, {Node: "n4"}, {Node: "n5"}}
 	for name, c := range map[string]struct {
-		run  map[string]survivors.Node
+		run  map[string]livenodes.Node
 		want string
 	}{
 		"nobody else runs":             {nil, ""},
-		"another one has less":         {map[string]survivors.Node{"n2": {Term: 3, Index: 9, Epoch: 1}}, ""},
-		"another one has more":         {map[string]survivors.Node{"n2": {Term: 3, Index: 11, Epoch: 1}}, "run this command there"},
-		"another one has a later term": {map[string]survivors.Node{"n2": {Term: 4, Index: 9, Epoch: 1}}, "run this command there"},
-		"another one refuses":          {map[string]survivors.Node{"n2": {Refuses: "no"}}, "did not report its data (no)"},
-		"a majority refuses":           {map[string]survivors.Node{"n2": {Refuses: "no"}, "n3": {Refuses: "no"}}, "nothing is lost"},
+		"another one has less":         {map[string]livenodes.Node{"n2": {Term: 3, Index: 9, Epoch: 1}}, ""},
+		"another one has more":         {map[string]livenodes.Node{"n2": {Term: 3, Index: 11, Epoch: 1}}, "run this command there"},
+		"another one has a later term": {map[string]livenodes.Node{"n2": {Term: 4, Index: 9, Epoch: 1}}, "run this command there"},
+		"another one refuses":          {map[string]livenodes.Node{"n2": {Refuses: "no"}}, "did not report its data (no)"},
+		"a majority refuses":           {map[string]livenodes.Node{"n2": {Refuses: "no"}, "n3": {Refuses: "no"}}, "nothing is lost"},
 		"another one has recovered": {
-			map[string]survivors.Node{"n2": {Term: 3, Index: 9, Epoch: 1700000000}}, "n2 has already begun epoch 1700000000",
+			map[string]livenodes.Node{"n2": {Term: 3, Index: 9, Epoch: 1700000000}}, "n2 has already begun epoch 1700000000",
 		},
 		"a majority runs": {
-			map[string]survivors.Node{"n2": {Term: 3, Index: 9, Epoch: 1}, "n3": {Term: 3, Index: 9, Epoch: 1}}, "nothing is lost",
+			map[string]livenodes.Node{"n2": {Term: 3, Index: 9, Epoch: 1}, "n3": {Term: 3, Index: 9, Epoch: 1}}, "nothing is lost",
 		},
 		"a majority runs in a new one": {
-			map[string]survivors.Node{"n2": {Term: 3, Index: 9, Epoch: 2}, "n3": {Term: 3, Index: 9, Epoch: 2}}, "lockstep members add n1 ADDRESS",
+			map[string]livenodes.Node{"n2": {Term: 3, Index: 9, Epoch: 2}, "n3": {Term: 3, Index: 9, Epoch: 2}}, "lockstep members add n1 ADDRESS",
 		},
 	} {
-		err := checkRecoveryNeeded("n1", survivors.Node{Term: 3, Index: 10, Epoch: 1}, others, c.run)
+		err := checkRecoveryNeeded("n1", livenodes.Node{Term: 3, Index: 10, Epoch: 1}, others, c.run)
 		if c.want == "" {
 			assert.NoError(t, err, name)
 			continue

@@ -9,21 +9,21 @@ import (
 	"net"
 	"sync"
 
-	"lockstep/cmd/internal/settings"
+	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/gateway/redis"
 	"lockstep/nodes"
+	"lockstep/transport/authn"
 	"lockstep/transport/clocks/system"
-	"lockstep/transport/secure"
 	"lockstep/transport/tcp"
 )
 
 // redisPort holds what a node needs to serve Redis clients.
 type redisPort struct {
-	settings.Redis
+	nodeconfig.Redis
 	// address is where clients reach the listener.
 	address  string
 	listener net.Listener
-	gate     *secure.Authenticator
+	gate     *authn.Authenticator
 	// limits and full are those of the node's other TCP port.
 	limits tcp.Config
 	full   func()
@@ -38,7 +38,7 @@ func (p redisPort) run(ctx context.Context, node *nodes.Node, logger *slog.Logge
 		Plain: p.Plain, TLS12: p.TLS12, Anonymous: p.Anonymous != "", From: p.From,
 		Proxies: p.limits.Proxies, MaxSockets: p.limits.MaxSockets, HandshakeTimeout: p.limits.HandshakeTimeout,
 	}, tcp.PortDeps{
-		Auth: p.gate, Clock: clocks.Mono, Serve: func(v *secure.GatewayConn) { server.Serve(v) }, Refusal: redisRefusal, Full: p.full,
+		Auth: p.gate, Clock: clocks.Mono, Serve: func(v *authn.GatewayConn) { server.Serve(v) }, Refusal: redisRefusal, Full: p.full,
 	})
 	logger.Info("the Redis port is open", "address", p.listener.Addr().String(), "plain", p.Plain, "anonymous", p.Anonymous,
 		"advertise", p.address)

@@ -12,12 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/cmd/internal/settings"
-	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/cmd/internal/nodeconfig"
+	"lockstep/cmd/lockstepd/internal/exitcode"
 )
 
 func serveCommand(stdout, stderr io.Writer) *cobra.Command {
-	loaded := settings.New()
+	loaded := nodeconfig.New()
 	var file string
 	var checkOnly bool
 	cmd := &cobra.Command{
@@ -51,7 +51,7 @@ flag. Flags override the file. Relative paths in the file are relative to its di
 }
 
 // load reads the configuration file, if one is given, and validates the configuration.
-func load(loaded *settings.Loaded, file string) error {
+func load(loaded *nodeconfig.Loaded, file string) error {
 	if file != "" {
 		if err := loaded.ReadFile(file); err != nil {
 			return err
@@ -66,24 +66,24 @@ func load(loaded *settings.Loaded, file string) error {
 }
 
 // newLogger returns a logger with the configured level and format.
-func newLogger(s *settings.Settings, w io.Writer) *slog.Logger {
+func newLogger(s *nodeconfig.Settings, w io.Writer) *slog.Logger {
 	options := &slog.HandlerOptions{Level: s.Log.Level}
 	var handler slog.Handler = slog.NewTextHandler(w, options)
-	if s.Log.Format == settings.FormatJSON {
+	if s.Log.Format == nodeconfig.FormatJSON {
 		handler = slog.NewJSONHandler(w, options)
 	}
 	return slog.New(newSampledHandler(handler, time.Now)).With("node", s.Node)
 }
 
 // serve runs the node until a signal stops it.
-func serve(parent context.Context, loaded *settings.Loaded, stderr io.Writer) error {
+func serve(parent context.Context, loaded *nodeconfig.Loaded, stderr io.Writer) error {
 	ctx, hurry, release := stopping(parent)
 	defer release()
 	defer reapOrphans()()
 	go func() {
 		<-hurry // closed by the second signal
 		fmt.Fprintln(stderr, "lockstepd: stopped at once; no acknowledged data is lost")
-		os.Exit(int(exits.Failure))
+		os.Exit(int(exitcode.Failure))
 	}()
 	return runNode(ctx, loaded, stderr)
 }

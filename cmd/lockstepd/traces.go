@@ -6,18 +6,18 @@ import (
 	"fmt"
 	"time"
 
-	"lockstep/cmd/internal/backups"
-	"lockstep/cmd/internal/settings"
-	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/cmd/internal/backupfiles"
+	"lockstep/cmd/internal/nodeconfig"
+	"lockstep/cmd/lockstepd/internal/exitcode"
 	"lockstep/nodes/audit/auditlog"
 )
 
 // findTraces looks for what an earlier cluster of this name has left beside an empty data directory. It returns the text for
 // nodes.Config.Traces. If form.ignore-before covers the audit log, findTraces moves that log out of the way.
-func findTraces(s *settings.Settings) (string, error) {
-	file, saved, err := backups.NewestOf(s.Backup.Directory, s.Cluster)
+func findTraces(s *nodeconfig.Settings) (string, error) {
+	file, saved, err := backupfiles.NewestOf(s.Backup.Directory, s.Cluster)
 	if err != nil {
-		return "", coded(exits.Config, "backup.directory: %w: a node without data must be able to look for backups of its cluster", err)
+		return "", coded(exitcode.Config, "backup.directory: %w: a node without data must be able to look for backups of its cluster", err)
 	}
 	_, audited := auditlog.LastEntry(s.AuditDirectory())
 	var found string

@@ -24,8 +24,8 @@ import (
 	"lockstep/chaos/process/relay"
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/internal/launch"
-	"lockstep/internal/point"
+	"lockstep/internal/localcluster"
+	"lockstep/internal/logpos"
 	"lockstep/transport/certs"
 )
 
@@ -47,11 +47,11 @@ type Options struct {
 	Relayed bool
 	// OwnHosts gives each node behind the relay an IP address of its own, so that the relay can cut it off. It needs Linux.
 	OwnHosts bool
-	// Redis gives each node a Redis port, with and without TLS. Clients without credentials are launch.Principal there.
+	// Redis gives each node a Redis port, with and without TLS. Clients without credentials are localcluster.Principal there.
 	Redis bool
 	// Serve has additional arguments for each node.
 	Serve []string
-	// Name is as in launch.Layout. Beside, if not nil, is the cluster whose authority this one shares.
+	// Name is as in localcluster.Layout. Beside, if not nil, is the cluster whose authority this one shares.
 	Name   string
 	Beside *Cluster
 	// Before, if not nil, is called before the nodes start.
@@ -119,7 +119,7 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 			n.args = append(n.args, "--listen", n.Listen, "--advertise", m.Address)
 		}
 		if o.Redis {
-			n.args = append(n.args, launch.RedisFlags(n.Redis, launch.Principal)...)
+			n.args = append(n.args, localcluster.RedisFlags(n.Redis, localcluster.Principal)...)
 		}
 		n.args = append(n.args, o.Serve...)
 		c.Nodes = append(c.Nodes, n)
@@ -138,17 +138,17 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 }
 
 // Prepare lays out a cluster in a directory, and starts no node.
-func Prepare(t testing.TB, dir string, nodes int) (launch.Layout, *launch.Plan) {
+func Prepare(t testing.TB, dir string, nodes int) (localcluster.Layout, *localcluster.Plan) {
 	t.Helper()
-	layout := launch.Layout{Root: dir}
+	layout := localcluster.Layout{Root: dir}
 	plan, err := layout.Prepare(nodes, Ports())
 	require.NoError(t, err)
 	return layout, plan
 }
 
 // Layout says where the files of the cluster are.
-func (c *Cluster) Layout() launch.Layout {
-	layout := launch.Layout{Root: c.Data, Name: c.options.Name}
+func (c *Cluster) Layout() localcluster.Layout {
+	layout := localcluster.Layout{Root: c.Data, Name: c.options.Name}
 	if c.options.Beside != nil {
 		layout.Authority = c.options.Beside.Layout().PKI()
 	}
@@ -188,10 +188,10 @@ var portRanges atomic.Int64
 
 // Ports returns a new range in which to look for free ports: the servers of an earlier one may not have started yet, or may be down.
 // It is below the system's ephemeral ports, which clients could occupy. Each process begins at another range.
-func Ports() launch.Ports {
+func Ports() localcluster.Ports {
 	const first, size, ranges, spread = 10_000, 20, 1_000, 383
 	begin := first + size*((spread*os.Getpid()+int(portRanges.Add(1)))%ranges)
-	return launch.Ports{Listen: begin, Admin: begin + size/2}
+	return localcluster.Ports{Listen: begin, Admin: begin + size/2}
 }
 
 // FreeAddress returns a new loopback address whose port is currently free for UDP and TCP.
@@ -199,7 +199,7 @@ func FreeAddress(t testing.TB) string {
 	t.Helper()
 	for range 100 {
 		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(Ports().Listen))
-		if launch.Free(address) {
+		if localcluster.Free(address) {
 			return address
 		}
 	}
@@ -307,7 +307,7 @@ func (c *Cluster) WaitServing(t testing.TB, nodes ...*Node) {
 			if at == nil || of == nil {
 				return false
 			}
-			reached, leads := point.Point(at.Position).Index(), point.Point(of.Position).Index()
+			reached, leads := logpos.Point(at.Position).Index(), logpos.Point(of.Position).Index()
 			return reached+8 >= leads && at.Term == of.Term
 		})
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 )
 
 // FederationName is the name of every Federation.
@@ -20,7 +20,7 @@ type Federation map[string]*Cluster
 // StartFederation starts a cluster for each name, and joins them with the command line. The first one owns all paths.
 func StartFederation(t testing.TB, o Options, names ...string) Federation {
 	t.Helper()
-	o.Serve = slices.Concat(o.Serve, launch.FederationFlags(FederationName))
+	o.Serve = slices.Concat(o.Serve, localcluster.FederationFlags(FederationName))
 	o.Name = names[0]
 	first := StartCluster(t, o)
 	first.Must(t, "routes", "init", FederationName, "--first")

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 )
 
 // lineInterval is how often a process is checked.
@@ -21,7 +21,7 @@ const lineInterval = 2 * time.Millisecond
 
 // Process is a child process whose output the test reads. It dies with the test.
 type Process struct {
-	process *launch.Process
+	process *localcluster.Process
 	name    string
 
 	mu    sync.Mutex
@@ -29,7 +29,7 @@ type Process struct {
 }
 
 // Command describes the program to start.
-type Command = launch.Command
+type Command = localcluster.Command
 
 // Start starts a process and reads its standard output and standard error.
 func Start(t testing.TB, c Command) *Process {
@@ -41,7 +41,7 @@ func Start(t testing.TB, c Command) *Process {
 		p.lines = append(p.lines, strings.TrimRight(string(line), "\n"))
 	}
 	var err error
-	p.process, err = launch.StartProcess(c)
+	p.process, err = localcluster.StartProcess(c)
 	require.NoError(t, err)
 	t.Cleanup(func() { p.Kill(t) })
 	return p

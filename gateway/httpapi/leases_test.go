@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/engine"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 )
 
 const (
@@ -200,7 +200,7 @@ func TestTenThousandWaitersOfOnePrincipalLeaveRoomForOthers(t *testing.T) {
 		}
 		require.Equal(t, map[string]int{"409 timed_out": 2048, "429 resource_exhausted": 7952}, counts)
 		clock.Sleep(2 * idleTimeout)
-		for _, kind := range share.Kinds() {
+		for _, kind := range fairshare.Kinds() {
 			require.Zero(t, b.Node(node).Stats().Peers.Used[kind].Used, kind)
 		}
 	})

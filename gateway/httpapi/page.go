@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/gateway/page"
+	"lockstep/gateway/webui"
 	"lockstep/internal/ratelimit"
 )
 
@@ -38,6 +38,6 @@ func (s *Server) servePage(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, "This node is asked for its page too often. Reload it, or run `lockstep page`.", http.StatusTooManyRequests)
 			return
 		}
-		page.Serve(w, r)
+		webui.Serve(w, r)
 	})
 }

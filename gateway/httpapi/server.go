@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/gateway/page"
+	"lockstep/gateway/webui"
 	"lockstep/nodes/group/watch"
 	"lockstep/nodes/serve"
 	"lockstep/transport"
@@ -136,7 +136,7 @@ func (s *Server) Close() {
 
 // serve handles every request. It reads no body before it has authenticated the client, checked its rights and reserved the memory.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
-	if page.Requested(r) {
+	if webui.Requested(r) {
 		s.servePage(w, r)
 		return
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 )
 
 const acquirePath = "/lockstep.v1.LeaseService/Acquire"
@@ -142,7 +142,7 @@ func FuzzConnection(f *testing.F) {
 			require.NoError(t, conn.Close())
 			clock.Sleep(3 * time.Second)
 			victim.want("200", "Lease/Extend", bySecret, secret)
-			for _, kind := range share.Kinds() {
+			for _, kind := range fairshare.Kinds() {
 				require.Zero(t, b.Node(node).Stats().Peers.Used[kind].Used, kind)
 			}
 		})

@@ -11,7 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"lockstep/gateway/page"
+	"lockstep/gateway/webui"
 )
 
 // Listen listens on a port of 127.0.0.1, or with 0 on any free one.
@@ -35,8 +35,8 @@ func route(api http.Handler) http.Handler {
 		case host != "127.0.0.1" && host != "localhost": // another site can let its own name point to 127.0.0.1
 			refuse(w, r, connect.CodePermissionDenied, "not_permitted",
 				errors.New("this port serves only the hosts 127.0.0.1 and localhost: for other hosts, use a node's TLS port"))
-		case page.Requested(r):
-			page.Serve(w, r)
+		case webui.Requested(r):
+			webui.Serve(w, r)
 		default:
 			api.ServeHTTP(w, r)
 		}

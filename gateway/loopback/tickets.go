@@ -11,7 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"lockstep/gateway/page"
+	"lockstep/gateway/webui"
 )
 
 // Tickets is a handler that lets in only browsers that the user has given a ticket, and only for the methods of the page.
@@ -47,7 +47,7 @@ func (t *Tickets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case !t.admit(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")):
 		refuse(w, r, connect.CodeUnauthenticated, "no_key",
 			errors.New(`open the last address that "lockstep page" has printed in its terminal. Each address works once`))
-	case r.Method != http.MethodPost || !page.Calls(r.URL.Path):
+	case r.Method != http.MethodPost || !webui.Calls(r.URL.Path):
 		refuse(w, r, connect.CodePermissionDenied, "not_permitted", errors.New("this port serves only the page: use a node's TLS port"))
 	default:
 		r = r.Clone(r.Context())

@@ -15,10 +15,10 @@ import (
 
 	"lockstep/engine"
 	"lockstep/nodes"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/raftwire/memstore"
 	"lockstep/nodes/nodestest"
-	"lockstep/nodes/share"
 )
 
 func TestWithoutALeaderCommandsWaitForTwoSeconds(t *testing.T) {
@@ -108,7 +108,7 @@ func TestOldReceiptsMakeRoomForPollers(t *testing.T) {
 }
 
 func TestReplyWithoutRoomLeavesTheOutcomeOpen(t *testing.T) {
-	small := nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.Shares[share.Frames] = 16 << 20 }}
+	small := nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.Shares[fairshare.Frames] = 16 << 20 }}
 	inBedWith(t, small, func(t *testing.T, b *bed) {
 		c := b.dial("a", b.Leader())
 		c.oneByOne("MULTI", "SET k 4096*a")

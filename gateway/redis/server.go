@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"lockstep/gateway/redis/lua"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/serve"
-	"lockstep/nodes/share"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
@@ -60,10 +60,10 @@ type Server struct {
 	node    Node
 	clocks  clocks.Clocks
 	logger  *slog.Logger
-	scripts *share.Cache[*lua.Script]
+	scripts *fairshare.Cache[*lua.Script]
 	guesses guesses
 	// shortTasks lets connections without credit run one short task at a time; see runThrottled.
-	shortTasks *share.FairSemaphore
+	shortTasks *fairshare.FairSemaphore
 	links      links
 	errorLog   errorLog
 	// running is canceled when connections must stop accepting commands, and alive when their sockets must be closed.
@@ -84,7 +84,7 @@ func New(cfg Config, node Node, clocks clocks.Clocks, logger *slog.Logger) *Serv
 	cfg.Databases = cmp.Or(cfg.Databases, DefaultDatabases)
 	s := &Server{cfg: cfg, node: node, clocks: clocks, logger: logger, scripts: serve.NewScripts[*lua.Script]()}
 	s.guesses.seed, s.links.byPeer = maphash.MakeSeed(), map[transport.Peer]*link{}
-	s.shortTasks = share.NewFairSemaphore(1)
+	s.shortTasks = fairshare.NewFairSemaphore(1)
 	s.alive, s.abort = context.WithCancel(context.Background())
 	s.running, s.stop = context.WithCancel(s.alive)
 	s.conns, s.links.windows = map[*conn]struct{}{}, map[string]*window{}

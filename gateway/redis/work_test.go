@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 	"lockstep/transport"
 )
 
@@ -104,7 +104,7 @@ func TestCommandsWaitForTheQuotaOfRequests(t *testing.T) {
 
 func TestPrincipalPaysForTheMemoryOfSlowClients(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
-		held := func() int { synctest.Wait(); return int(b.Node("n1").Stats().Peers.Used[share.Frames].Used) }
+		held := func() int { synctest.Wait(); return int(b.Node("n1").Stats().Peers.Used[fairshare.Frames].Used) }
 		b.dial("a", "n1").do("SET k 4096*v")
 		for _, bytes := range []string{
 			encode("MGET" + strings.Repeat(" k", 64)),

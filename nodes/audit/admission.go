@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/internal/ratelimit"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 )
 
 const (
@@ -46,7 +46,7 @@ func (r *admission) fits(a Account, count int) bool {
 	if count < free {
 		return true
 	}
-	if !share.Fits(r.shares[a], 1, int64(count-free), (MaxPending-free)/2) {
+	if !fairshare.Fits(r.shares[a], 1, int64(count-free), (MaxPending-free)/2) {
 		return false
 	}
 	r.shares[a]++

@@ -7,16 +7,16 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // changes says what a new access control list gives and takes away.
-func changes(before, after *rights.List) string {
+func changes(before, after *authz.List) string {
 	all := passwordChanges(before, after)
-	all = differences(all, before.Rules, after.Rules, rights.Rule.String)
-	all = differences(all, before.Quotas, after.Quotas, func(q rights.Quota) string { return "quota of " + q.Principal + q.Namespace })
+	all = differences(all, before.Rules, after.Rules, authz.Rule.String)
+	all = differences(all, before.Quotas, after.Quotas, func(q authz.Quota) string { return "quota of " + q.Principal + q.Namespace })
 	all = differences(all, before.Revoked, after.Revoked,
-		func(r rights.Revoked) string { return "revocation of " + cmp.Or(r.Principal, r.Serial) })
+		func(r authz.Revoked) string { return "revocation of " + cmp.Or(r.Principal, r.Serial) })
 	if len(all) == 0 {
 		return "no change"
 	}
@@ -24,7 +24,7 @@ func changes(before, after *rights.List) string {
 }
 
 // passwordChanges names the passwords that were issued, limited and revoked. It leaves out their hashes.
-func passwordChanges(before, after *rights.List) (all []string) {
+func passwordChanges(before, after *authz.List) (all []string) {
 	for i := range after.Passwords {
 		p := &after.Passwords[i]
 		if old := before.Password(p.ID); old == nil || old.Hash != p.Hash {
@@ -41,7 +41,7 @@ func passwordChanges(before, after *rights.List) (all []string) {
 	return all
 }
 
-func limitsOf(p *rights.Password) string {
+func limitsOf(p *authz.Password) string {
 	expires := "never"
 	if p.Expires != 0 {
 		expires = time.Unix(p.Expires, 0).UTC().Format(time.RFC3339)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lockstep/engine"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/internal/ratelimit"
 	"lockstep/nodes/group/replica"
 )
@@ -44,7 +44,7 @@ type Collector struct {
 	// local is the position of the last record that only this node has.
 	local Position
 	// acl is the access control list after the last entry.
-	acl       rights.List
+	acl       authz.List
 	clocks    replica.Clocks
 	admission admission
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/engine"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/group/replica"
 )
@@ -154,15 +154,15 @@ func TestEveryActionHasItsLine(t *testing.T) {
 	s.apply(&engine.RevocationSeen{Request: s.of(ci), Number: number})
 
 	s.apply(&engine.SetRules{Request: s.of(ops), Path: "/builds", Policy: engine.Priority})
-	s.apply(&engine.SetACL{Request: s.of(ops), List: rights.List{
-		Rules: []rights.Rule{
-			{Principal: "alice", Path: "/", Verbs: rights.Admin}, {Principal: "ci", Path: "/", Verbs: rights.Acquire | rights.Value},
+	s.apply(&engine.SetACL{Request: s.of(ops), List: authz.List{
+		Rules: []authz.Rule{
+			{Principal: "alice", Path: "/", Verbs: authz.Admin}, {Principal: "ci", Path: "/", Verbs: authz.Acquire | authz.Value},
 		},
-		Revoked: []rights.Revoked{{Principal: "mallory", Before: 1}},
+		Revoked: []authz.Revoked{{Principal: "mallory", Before: 1}},
 	}})
-	s.apply(&engine.SetACL{Request: s.of(ops), Version: 1, List: rights.List{
-		Rules:  []rights.Rule{{Principal: "*", Path: "/", Verbs: rights.Acquire}, {Principal: "alice", Path: "/", Verbs: rights.Admin}},
-		Quotas: []rights.Quota{{Principal: "ci", Sessions: 100}},
+	s.apply(&engine.SetACL{Request: s.of(ops), Version: 1, List: authz.List{
+		Rules:  []authz.Rule{{Principal: "*", Path: "/", Verbs: authz.Acquire}, {Principal: "alice", Path: "/", Verbs: authz.Admin}},
+		Quotas: []authz.Quota{{Principal: "ci", Sessions: 100}},
 	}})
 	s.apply(&engine.Acquire{Request: s.of(ci), Owner: 99, Path: "/kept", Mode: engine.Exclusive, Persistent: true})
 	s.apply(&engine.Acquire{Request: s.of(ci), Owner: 98, Path: "/held", Mode: engine.Exclusive, Hold: time.Millisecond})

@@ -11,17 +11,17 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // Cast returns rules that give principals all sorts of rights at the paths that Random draws. "safe" has a path of its own.
 func Cast() []*lockstepv1.AccessRule {
-	allow := func(principal, path string, verbs rights.Verbs) *lockstepv1.AccessRule {
+	allow := func(principal, path string, verbs authz.Verbs) *lockstepv1.AccessRule {
 		return &lockstepv1.AccessRule{Principal: principal, Path: path, Rights: uint32(verbs)}
 	}
 	return []*lockstepv1.AccessRule{
-		allow("ops", "/", rights.Admin), allow("reader", "/", rights.Read), allow("safe", "/safe", rights.Acquire),
-		allow("team", "/team", rights.Admin), allow("user", "/team/a", rights.Acquire), allow("user", "/user", rights.Acquire|rights.Value),
+		allow("ops", "/", authz.Admin), allow("reader", "/", authz.Read), allow("safe", "/safe", authz.Acquire),
+		allow("team", "/team", authz.Admin), allow("user", "/team/a", authz.Acquire), allow("user", "/user", authz.Acquire|authz.Value),
 	}
 }
 

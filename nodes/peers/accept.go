@@ -6,7 +6,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 	"lockstep/transport"
 )
 
@@ -93,10 +93,10 @@ type frameMeter struct {
 // Keep implements transport.Meter.
 func (f *frameMeter) Keep(change int) error {
 	if change <= 0 {
-		f.in.Account.Add(share.Frames, int64(change))
+		f.in.Account.Add(fairshare.Frames, int64(change))
 		return nil
 	}
-	return f.in.Account.Take(share.Frames, int64(change))
+	return f.in.Account.Take(fairshare.Frames, int64(change))
 }
 
 // heartbeatFrame is the length of the largest bundle of heartbeats. Heartbeats have a bound of their own, and must not wait for

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lockstep/internal/ratelimit"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 	"lockstep/transport"
 )
 
@@ -20,14 +20,14 @@ type acceptor struct {
 	*Manager
 	conn transport.Conn
 	// account is the client's account, or nil for a node.
-	account      *share.Account
+	account      *fairshare.Account
 	slots        chan struct{}
 	shortStreams ratelimit.TokenBucket
 	ended        func()
 }
 
 // acceptStreams returns at once, and calls ended when the connection has ended.
-func (m *Manager) acceptStreams(conn transport.Conn, account *share.Account, ended func()) {
+func (m *Manager) acceptStreams(conn transport.Conn, account *fairshare.Account, ended func()) {
 	limit := m.cfg.MaxStreams
 	if account == nil {
 		limit = max(limit, nodeStreams)
@@ -64,7 +64,7 @@ func (a *acceptor) next() bool {
 	in := &Inbound{Conn: a.conn, Stream: stream, Peer: a.conn.Peer(), Account: a.account, Writers: &a.writers}
 	if a.account != nil {
 		a.pause(ctx, a.shortStreams.Take(shortStreamLimit, 0, clock.Now()))
-		if err := a.account.Take(share.Streams, 1); err != nil {
+		if err := a.account.Take(fairshare.Streams, 1); err != nil {
 			a.refuseFull(in, err) // before the next one, so that refusals do not pile up
 			<-a.slots
 			return true
@@ -91,7 +91,7 @@ func (a *acceptor) release(in *Inbound, began time.Time) {
 		a.finish(in.Stream)
 	}
 	if a.account != nil {
-		a.account.Add(share.Streams, -1)
+		a.account.Add(fairshare.Streams, -1)
 	} else if in.Account != nil {
 		in.Account.Leave() // see handle
 	}

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 	"lockstep/transport"
 )
 
@@ -17,13 +17,13 @@ type Client interface {
 
 // Admit counts a client of another protocol as a connection, or returns why it is refused. The Manager closes the client when
 // it closes the connections of clients: in DropRevoked, DropClients and Close. leave must be called once, after the client has ended.
-func (m *Manager) Admit(c Client) (account *share.Account, leave func(), refused *lockstepv1.Problem) {
+func (m *Manager) Admit(c Client) (account *fairshare.Account, leave func(), refused *lockstepv1.Problem) {
 	peer := c.Peer()
 	if peer.Principal == "" || peer.Node != "" {
 		return nil, nil, problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%q is not the principal of a client", peer.Principal)
 	}
 	account = m.shares.Enter(peer.Principal)
-	if err := account.Take(share.Connections, 1); err != nil {
+	if err := account.Take(fairshare.Connections, 1); err != nil {
 		account.Leave()
 		refused = problem(lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, "%v", err)
 		refused.RetryAfterNs = int64(time.Second)
@@ -33,7 +33,7 @@ func (m *Manager) Admit(c Client) (account *share.Account, leave func(), refused
 		m.mu.Lock()
 		delete(m.conns, c)
 		m.mu.Unlock()
-		account.Add(share.Connections, -1)
+		account.Add(fairshare.Connections, -1)
 		account.Leave()
 	}
 	m.mu.Lock()

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
@@ -29,12 +29,12 @@ type Config struct {
 	// MaxStreams is the maximum number of streams served at once on one connection.
 	MaxStreams int
 	// Shares bounds the connections of each principal, and what else it may use.
-	Shares share.Limits
+	Shares fairshare.Limits
 }
 
 // DefaultConfig returns a Config with all fields set except Node, Cluster and Epoch.
 func DefaultConfig() Config {
-	return Config{DialGrace: 500 * time.Millisecond, MaxStreams: 4096, Shares: share.DefaultLimits()}
+	return Config{DialGrace: 500 * time.Millisecond, MaxStreams: 4096, Shares: fairshare.DefaultLimits()}
 }
 
 // Validate returns an error that names an invalid field and the reason.
@@ -50,7 +50,7 @@ func (c Config) Validate() error {
 	refuse(c.Epoch == 0, "Epoch is 0")
 	refuse(c.DialGrace < 0, "DialGrace %v is negative", c.DialGrace)
 	refuse(c.MaxStreams < 1, "MaxStreams %d is below 1", c.MaxStreams)
-	for _, k := range share.Kinds() {
+	for _, k := range fairshare.Kinds() {
 		refuse(c.Shares[k] < 1, "Shares has %d %s, less than 1", c.Shares[k], k)
 	}
 	return errors.Join(problems...)

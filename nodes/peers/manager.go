@@ -12,7 +12,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 	"lockstep/transport"
 )
 
@@ -24,7 +24,7 @@ type Manager struct {
 	identity Identity
 	refusals refusals
 	counts   counters
-	shares   *share.Table
+	shares   *fairshare.Table
 	// lifetime is canceled by Close.
 	lifetime context.Context
 	end      context.CancelFunc
@@ -66,7 +66,7 @@ func New(cfg Config, deps Deps) (*Manager, error) {
 	}
 	m := &Manager{
 		cfg:        cfg,
-		shares:     share.New(cfg.Shares, deps.Operator),
+		shares:     fairshare.New(cfg.Shares, deps.Operator),
 		deps:       deps,
 		heard:      make(map[string]uint64),
 		consulting: make(map[string]bool),
@@ -120,10 +120,10 @@ func (m *Manager) Serve(ctx context.Context, l transport.Listener) error {
 
 // accept begins to serve a connection that another host opened.
 func (m *Manager) accept(conn transport.Conn) {
-	var account *share.Account
+	var account *fairshare.Account
 	if peer := conn.Peer(); peer.Node == "" { // other nodes always get through
 		account = m.shares.Enter(peer.Principal)
-		if err := account.Take(share.Connections, 1); err != nil {
+		if err := account.Take(fairshare.Connections, 1); err != nil {
 			account.Leave()
 			conn.Close(err.Error())
 			return
@@ -136,10 +136,10 @@ func (m *Manager) accept(conn transport.Conn) {
 }
 
 // serve accepts the streams of a connection until it ends. account is the client's account, or nil for a node.
-func (m *Manager) serve(conn transport.Conn, account *share.Account) {
+func (m *Manager) serve(conn transport.Conn, account *fairshare.Account) {
 	leave := func() {
 		if account != nil {
-			account.Add(share.Connections, -1)
+			account.Add(fairshare.Connections, -1)
 			account.Leave()
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 	"lockstep/transport"
 	"lockstep/transport/simnet"
 )
@@ -237,7 +237,7 @@ func TestBriefStreamsHaveToWait(t *testing.T) {
 
 func TestConnectionsAreLimited(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.node("a", func(c *Config) { c.Shares[share.Connections] = 1 })
+		w.node("a", func(c *Config) { c.Shares[fairshare.Connections] = 1 })
 		w.dialRaw("x", simnet.AsClient("u"), "a")
 		w.settle(time.Second)
 		second := w.dialRaw("y", simnet.AsClient("u"), "a")
@@ -266,7 +266,7 @@ func TestConfigIsChecked(t *testing.T) {
 		"no epoch":    func(c *Config) { c.Epoch = 0 },
 		"dial grace":  func(c *Config) { c.DialGrace = -1 },
 		"streams":     func(c *Config) { c.MaxStreams = 0 },
-		"connections": func(c *Config) { c.Shares[share.Connections] = 0 },
+		"connections": func(c *Config) { c.Shares[fairshare.Connections] = 0 },
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := DefaultConfig()

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 )
 
 // Stats holds the counters of a Manager. The values are not read at one instant.
@@ -19,7 +19,7 @@ type Stats struct {
 	// streams opened to nodes.
 	Dials, DialFailures, Opened uint64
 	// Used is the clients' usage of each resource.
-	Used map[share.Kind]share.Usage
+	Used map[fairshare.Kind]fairshare.Usage
 	// Connected reports for each known node whether it is connected.
 	Connected map[string]bool
 }
@@ -37,10 +37,10 @@ func (m *Manager) Stats() Stats {
 		Dials:        m.counts.dials.Load(),
 		DialFailures: m.counts.dialFailures.Load(),
 		Opened:       m.counts.opens.Load(),
-		Used:         make(map[share.Kind]share.Usage),
+		Used:         make(map[fairshare.Kind]fairshare.Usage),
 		Connected:    make(map[string]bool),
 	}
-	for _, k := range share.Kinds() {
+	for _, k := range fairshare.Kinds() {
 		stats.Used[k] = m.shares.Usage(k)
 	}
 	m.mu.Lock()

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 	"lockstep/transport"
 )
 
@@ -26,7 +26,7 @@ type Inbound struct {
 	Peer transport.Peer
 	// Account counts what the client uses, even if another node relays its requests. It is nil for the nodes'
 	// own streams.
-	Account *share.Account
+	Account *fairshare.Account
 	// Writers is for the stream's FrameWriter.
 	Writers *transport.WorkerPool
 	// Next may be set by a handler that returns before its stream has ended. The Manager then calls it again and again, until it

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lockstep/engine"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/transport"
 )
 
@@ -20,7 +20,7 @@ type Operators interface {
 	// quickly.
 	CertificatesRevoked()
 	// WouldCutOff returns why members would lose contact with the cluster if these certificates were revoked, or "".
-	WouldCutOff(ctx context.Context, list *rights.List) string
+	WouldCutOff(ctx context.Context, list *authz.List) string
 }
 
 // noteACL caches the access control list, so that readers need not lock the replica.
@@ -39,7 +39,7 @@ func (s *Server) noteACL(e *engine.Engine) {
 
 // knownACL is an access control list with its version.
 type knownACL struct {
-	rights.List
+	authz.List
 	version uint64
 	// replaced is closed when the node has a later list.
 	replaced chan struct{}
@@ -47,7 +47,7 @@ type knownACL struct {
 
 // ACL returns the access control list that this node has applied. It returns the same pointer until
 // the list changes, and nil if no list was ever set.
-func (s *Server) ACL() *rights.List {
+func (s *Server) ACL() *authz.List {
 	if known := s.acl.Load(); known != nil {
 		return &known.List
 	}
@@ -89,7 +89,7 @@ func (s *Server) Revoked(peer transport.Peer) string {
 
 // Revocation returns the entry that revokes the certificate of a peer, if there is one. The holder of a certificate that nodes
 // share chooses its own ID. So "node/*" applies to all IDs, also to those of future members.
-func Revocation(list *rights.List, peer transport.Peer) (by rights.Revoked, revoked bool) {
+func Revocation(list *authz.List, peer transport.Peer) (by authz.Revoked, revoked bool) {
 	by, revoked = list.Revokes(peer.Principal, peer.Serial, peer.Issued.Unix())
 	if revoked || peer.Node == "" {
 		return by, revoked
@@ -99,9 +99,9 @@ func Revocation(list *rights.List, peer transport.Peer) (by rights.Revoked, revo
 
 // knownRights caches what one access control list says about a client. revoked is why its credentials are revoked, or "".
 type knownRights struct {
-	list    *rights.List
-	of      *rights.Of
-	quota   rights.Quota
+	list    *authz.List
+	of      *authz.Of
+	quota   authz.Quota
 	revoked string
 }
 
@@ -121,7 +121,7 @@ func (c *conn) lookUp(s *Server) knownRights {
 }
 
 // quotaOf returns the quota of a principal, with the default for requests.
-func quotaOf(list *rights.List, principal string) rights.Quota {
+func quotaOf(list *authz.List, principal string) authz.Quota {
 	quota := list.QuotaOf(principal)
 	if quota.Requests == 0 && len(list.Rules) > 0 && !list.Of(principal).Operator() {
 		quota.Requests = requestsPerSecond
@@ -130,7 +130,7 @@ func quotaOf(list *rights.List, principal string) rights.Quota {
 }
 
 // rights returns the current rights of the client's principal.
-func (c *conn) rights(s *Server) *rights.Of { return c.lookUp(s).of }
+func (c *conn) rights(s *Server) *authz.Of { return c.lookUp(s).of }
 
 // endIfRevoked ends the caller if its credentials are revoked, which a relaying node may not know yet. It does not refuse the
 // request: an earlier attempt may have taken effect, and the client may have a new certificate.
@@ -192,7 +192,7 @@ func (q *request) checkReadAccess() *engine.Refused {
 	switch who := q.row.who; {
 	case who == readsBelow && q.path != "" && !q.view.ReadsAnyBelow(q.path), who == readsLock && !q.view.Reads(q.path):
 		return q.forbidRead("%q may not read %s: ask an operator for the right")
-	case who == readsHistory && !q.conn.rights(q.server).May(rights.Read, q.path): // the other nodes trust this one
+	case who == readsHistory && !q.conn.rights(q.server).May(authz.Read, q.path): // the other nodes trust this one
 		return q.forbidRead("%q may not read the history of %s: name a path that you may read, or ask an operator for the right")
 	}
 	return nil
@@ -201,7 +201,7 @@ func (q *request) checkReadAccess() *engine.Refused {
 // forbidRead denies a read. format takes the principal and the path.
 func (q *request) forbidRead(format string) *engine.Refused {
 	refused := forbid(format, q.Principal(), q.path)
-	refused.Cause = engine.Cause{Permission: rights.Read, Path: q.path}
+	refused.Cause = engine.Cause{Permission: authz.Read, Path: q.path}
 	return refused
 }
 
@@ -215,15 +215,15 @@ func (c *Caller) redact(r *engine.Refused) *engine.Refused {
 		return r
 	}
 	of := c.conn.rights(c.server)
-	if of.May(rights.Read, "/") {
+	if of.May(authz.Read, "/") {
 		return r
 	}
 	redacted := *r
-	if r.Holder != nil && !of.May(rights.Read, r.Holder.Path) {
+	if r.Holder != nil && !of.May(authz.Read, r.Holder.Path) {
 		redacted.Holder = nil
 	}
 	for i := range r.Links {
-		if !of.May(rights.Read, r.Links[i].Path) {
+		if !of.May(authz.Read, r.Links[i].Path) {
 			redacted.Links = nil
 			redacted.Detail += ": others hold locks in it that you may not see"
 			break

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"lockstep/engine"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/nodes/audit"
 	"lockstep/transport"
 )
@@ -15,7 +15,7 @@ import (
 // The leader does not answer a revoked client, and the node that relays for it may not know of the revocation.
 func TestRevokedCallerEnds(t *testing.T) {
 	s, peer := new(Server), transport.Peer{Principal: "p", Serial: "ab"}
-	s.acl.Store(&knownACL{List: rights.List{Revoked: []rights.Revoked{{Serial: "ab"}}}})
+	s.acl.Store(&knownACL{List: authz.List{Revoked: []authz.Revoked{{Serial: "ab"}}}})
 	c := s.newCaller(&conn{client: peer, relay: true}, piped{transport.NewFrameWriter(io.Discard, maxUnsentBytes)})
 	assert.True(t, c.endIfRevoked())
 	assert.ErrorContains(t, c.out.Err(), "is revoked")
@@ -33,7 +33,7 @@ func TestRecordOfARefusalHasOnlyARealPath(t *testing.T) {
 	log := new(lastNote)
 	q := &request{Caller: &Caller{server: &Server{audit: log}, conn: new(conn)}}
 	for _, path := range []string{"/deploy", ""} {
-		q.noteIfForbidden(&engine.Refused{Reason: engine.ReasonForbidden, Cause: engine.Cause{Permission: rights.Acquire, Path: path}})
+		q.noteIfForbidden(&engine.Refused{Reason: engine.ReasonForbidden, Cause: engine.Cause{Permission: authz.Acquire, Path: path}})
 		assert.Equal(t, path, log.record.Path)
 	}
 }

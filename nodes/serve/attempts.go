@@ -4,7 +4,7 @@ import (
 	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/nodes/group/replica"
 )
 
@@ -77,7 +77,7 @@ func (c *keyChange) countAttempts(answer *engine.Keys) {
 		if !c.attempted.has(i) || got || state.Token == 0 && !state.Blocked {
 			continue
 		}
-		if c.conn.lookUp(c.server).of.May(rights.Acquire, change.Path) { // a mere reader must not raise alerts
+		if c.conn.lookUp(c.server).of.May(authz.Acquire, change.Path) { // a mere reader must not raise alerts
 			c.server.countRefusal(c.Principal(), engine.LockRequest{Path: change.Path, Mode: engine.Exclusive}, answer.Time)
 		}
 	}

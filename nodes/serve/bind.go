@@ -7,8 +7,8 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/internal/probe"
-	"lockstep/nodes/share"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/fairshare"
+	"lockstep/nodes/protoconv"
 )
 
 // minSecret and maxSecret bound the length of a session's secret in bytes. Shorter secrets could be
@@ -24,7 +24,7 @@ func hashSecret(secret []byte) [32]byte { return sha256.Sum256(secret) }
 // bindSession lets the connection act for a session. Success is reported at once. A refusal first needs
 // proof that this node is still leader and has applied every committed entry.
 func bindSession(q *request) {
-	if err := q.conn.account.Check(share.Bindings); err != nil {
+	if err := q.conn.account.Check(fairshare.Bindings); err != nil {
 		q.fail(exhausted(err))
 		return
 	}
@@ -53,7 +53,7 @@ func (q *request) tryBind() (refused *engine.Refused) {
 		if refused != nil {
 			return
 		}
-		bound := &lockstepv1.SessionBound{TtlNs: int64(info.TTL), GraceNs: int64(info.Grace), Position: wire.Position(after(e.Index()))}
+		bound := &lockstepv1.SessionBound{TtlNs: int64(info.TTL), GraceNs: int64(info.Grace), Position: protoconv.Position(after(e.Index()))}
 		answer := &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: bound}}
 		if b.GetWithoutEvents() {
 			q.conn.bind(e, q.leadership, info.ID)
@@ -89,7 +89,7 @@ func (q *request) mayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSe
 func (q *request) bindAndReply(opened engine.Opened) {
 	q.server.replica.Locked(func(e *engine.Engine) {
 		opened.Position = after(e.Index())
-		q.bind(e, opened.Session, wire.Answer(&opened))
+		q.bind(e, opened.Session, protoconv.Answer(&opened))
 	})
 }
 

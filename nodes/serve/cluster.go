@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/internal/diagnosis"
 )
 
@@ -149,7 +149,7 @@ func getCluster(q *request) {
 	s.statusCache.mu.Unlock()
 	// Before its first proof, this node may lack the rules that protect the counts of the other nodes.
 	proved, _ := s.fresh.last()
-	readsAll := q.conn.rights(s).May(rights.Read, "/")
+	readsAll := q.conn.rights(s).May(authz.Read, "/")
 	for _, n := range c.GetNodes() {
 		visible := readsAll && (!proved.mono.IsZero() || n.GetMember().GetNode() == s.id.Node)
 		if !visible && n.GetStatus() != nil {

@@ -6,12 +6,12 @@ import (
 	"lockstep/engine"
 	"lockstep/nodes/group/propose"
 	"lockstep/nodes/group/replica"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/protoconv"
 )
 
 // translate returns the request's command.
 func (q *request) translate() engine.Command {
-	c := wire.Command(q.frame)
+	c := protoconv.Command(q.frame)
 	switch c := c.(type) {
 	case *engine.OpenSession:
 		c.SecretHash, c.Principal = hashSecret(q.frame.GetOpenSession().GetSecret()), q.Principal()
@@ -68,7 +68,7 @@ func (q *request) Decided(result engine.Result) {
 	case *engine.Refused:
 		q.refuse(r)
 	default: // other results bind no session
-		q.reply(wire.Answer(result))
+		q.reply(protoconv.Answer(result))
 	}
 }
 

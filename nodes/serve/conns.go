@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"lockstep/engine"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/leadership"
-	"lockstep/nodes/share"
 	"lockstep/transport"
 )
 
@@ -34,7 +34,7 @@ type conn struct {
 	number uint64 // identifies the connection to the leader if it is relayed
 	relay  bool
 	// account counts what the client's principal uses.
-	account *share.Account
+	account *fairshare.Account
 	// client has the address and the certificate of the client.
 	client transport.Peer
 
@@ -73,7 +73,7 @@ func (c *conn) bind(e *engine.Engine, t *leadership.Leadership, id engine.Sessio
 		if c.leadership != nil && t.Term() < c.leadership.Term() {
 			return // the leadership has ended
 		}
-		c.account.Add(share.Bindings, -int64(len(c.bound)))
+		c.account.Add(fairshare.Bindings, -int64(len(c.bound)))
 		c.leadership, c.bound = t, map[engine.SessionID]*binding{}
 	}
 	if len(c.bound) >= max(c.pruneAt, minPruneSize) { // a connection may last for years
@@ -82,12 +82,12 @@ func (c *conn) bind(e *engine.Engine, t *leadership.Leadership, id engine.Sessio
 			_, found := e.Session(id)
 			return !found
 		})
-		c.account.Add(share.Bindings, int64(len(c.bound)-before))
+		c.account.Add(fairshare.Bindings, int64(len(c.bound)-before))
 		c.pruneAt = 2 * len(c.bound)
 	}
 	if c.bound[id] == nil {
 		c.bound[id] = new(binding)
-		c.account.Add(share.Bindings, 1)
+		c.account.Add(fairshare.Bindings, 1)
 	}
 }
 
@@ -130,7 +130,7 @@ type conns struct {
 
 // enter returns the conn that a stream belongs to, and creates it if necessary. The caller must
 // call leave.
-func (r *conns) enter(key connKey, client transport.Peer, account *share.Account) *conn {
+func (r *conns) enter(key connKey, client transport.Peer, account *fairshare.Account) *conn {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c := r.open[key]
@@ -168,7 +168,7 @@ func (r *conns) remove(c *conn) {
 	delete(r.open, c.key)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.account.Add(share.Bindings, -int64(len(c.bound)))
+	c.account.Add(fairshare.Bindings, -int64(len(c.bound)))
 	c.bound = nil
 	if !c.removed {
 		r.keepRate(c)

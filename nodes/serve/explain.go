@@ -6,7 +6,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/inspect/describe"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/protoconv"
 )
 
 const (
@@ -25,7 +25,7 @@ func explain(q *request) {
 		lock.Path = q.path
 	}
 	r, at := v.RulesOf(q.path)
-	out := &lockstepv1.Explanation{Info: v.info, Rules: wire.Rules(at, r), Lock: wire.Lock(&lock, v.now, v.IsLease)}
+	out := &lockstepv1.Explanation{Info: v.info, Rules: protoconv.Rules(at, r), Lock: protoconv.Lock(&lock, v.now, v.IsLease)}
 	q.addDemand(out.GetLock())
 	var mentioned []engine.SessionID
 	mention := func(id engine.SessionID) {
@@ -39,7 +39,7 @@ func explain(q *request) {
 	explained := v.Explain(q.path, min(limit, maxExplained))
 	for i := range explained {
 		x := &explained[i]
-		out.Waiters = append(out.Waiters, wire.Explained(x))
+		out.Waiters = append(out.Waiters, protoconv.Explained(x))
 		mention(x.Waiter.Session)
 		for _, by := range x.By {
 			switch {
@@ -71,7 +71,7 @@ func explain(q *request) {
 func (q *request) facts(x *lockstepv1.Explanation, lock *engine.LockInfo, neighbors engine.Neighbors) describe.Facts {
 	facts := describe.Facts{Explanation: x, Neighbors: neighbors, Principal: q.Principal(), Operator: q.operator()}
 	for _, g := range slices.Concat(lock.Holders[:min(len(lock.Holders), describe.MaxHolders)], neighbors.Holders) {
-		held := wire.Grant(&g)
+		held := protoconv.Grant(&g)
 		held.Lease = q.view.IsLease(g.Session)
 		facts.Holders = append(facts.Holders, held)
 	}

@@ -6,8 +6,8 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"lockstep/nodes/share"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/fairshare"
+	"lockstep/nodes/protoconv"
 	"lockstep/transport"
 )
 
@@ -38,7 +38,7 @@ func (c *Caller) Permit(ctx context.Context, name protoreflect.Name, bytes int64
 		return nil
 	}
 	q.noteIfForbidden(refused)
-	return &RefusalError{wire.Answer(refused).GetRefusal()}
+	return &RefusalError{protoconv.Answer(refused).GetRefusal()}
 }
 
 // largeRequest is the row for a long request of any kind. A principal without rights has no use for one.
@@ -67,8 +67,8 @@ func (c *Caller) Charge() error {
 // share. A negative number releases memory, and never fails, even after the caller has ended.
 func (c *Caller) Reserve(bytes int) error {
 	if bytes <= 0 {
-		c.conn.account.Add(share.Frames, int64(bytes))
-	} else if err := c.conn.account.Take(share.Frames, int64(bytes)); err != nil {
+		c.conn.account.Add(fairshare.Frames, int64(bytes))
+	} else if err := c.conn.account.Take(fairshare.Frames, int64(bytes)); err != nil {
 		return &ProblemError{exhausted(err)}
 	}
 	return nil
@@ -107,10 +107,10 @@ func (c *Caller) ChargeEncoding(bytes int) {
 func (c *Caller) Sending(bytes int, send func()) error {
 	c.ChargeEncoding(bytes)
 	if account := c.conn.account; bytes > transport.OrdinaryFrame {
-		if err := account.Take(share.Answers, int64(bytes)); err != nil {
+		if err := account.Take(fairshare.Answers, int64(bytes)); err != nil {
 			return &ProblemError{exhausted(err)}
 		}
-		defer account.Add(share.Answers, -int64(bytes))
+		defer account.Add(fairshare.Answers, -int64(bytes))
 	}
 	send()
 	return nil

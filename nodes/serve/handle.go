@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/peers"
-	"lockstep/nodes/share"
 	"lockstep/transport"
 )
 
@@ -105,10 +105,10 @@ func (c *Caller) submitFromGateway(ctx context.Context, f *lockstepv1.ClientFram
 		return &ProblemError{invalid("the request has %d bytes: send at most %d", len(payload), peers.MaxClientFrame)}
 	}
 	account := c.conn.account
-	if err := account.Take(share.Frames, int64(len(payload))); err != nil {
+	if err := account.Take(fairshare.Frames, int64(len(payload))); err != nil {
 		return &ProblemError{exhausted(err)}
 	}
-	defer account.Add(share.Frames, -int64(len(payload)))
+	defer account.Add(fairshare.Frames, -int64(len(payload)))
 	if err := c.awaitTurn(ctx, len(payload)); err != nil {
 		return err
 	}

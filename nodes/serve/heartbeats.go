@@ -10,7 +10,7 @@ import (
 	"lockstep/nodes/group/expiry"
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/group/quorum"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/protoconv"
 )
 
 // maxHeartbeats bounds the heartbeats in one request, because a reply is much larger than a
@@ -107,7 +107,7 @@ func (b *heartbeatBatch) describe(result *lockstepv1.HeartbeatResult) {
 		}
 		result.State = lockstepv1.HeartbeatResult_STATE_ALIVE
 		result.TtlNs, result.GraceNs = int64(s.TTL), int64(s.Grace)
-		result.GrantsPosition = wire.Position(s.GrantsChanged)
+		result.GrantsPosition = protoconv.Position(s.GrantsChanged)
 	})
 }
 

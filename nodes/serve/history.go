@@ -10,9 +10,9 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/nodes/audit"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 )
 
 // historyTimeout is how long the other nodes may take to search their audit logs, unless the client wants an
@@ -55,15 +55,15 @@ func (q *request) noteIfForbidden(refused *engine.Refused) {
 
 // listHistory searches the audit logs of all nodes. Any one log may have gaps from when its node was down.
 func listHistory(q *request) {
-	if err := q.conn.account.Take(share.Searches, 1); err != nil {
+	if err := q.conn.account.Take(fairshare.Searches, 1); err != nil {
 		q.fail(exhausted(err))
 		return
 	}
-	defer q.conn.account.Add(share.Searches, -1)
+	defer q.conn.account.Add(fairshare.Searches, -1)
 	m := q.frame.GetListHistory()
 	query, _ := audit.FromRequest(m) // checkHistory has seen its error
 	q.searched = q.server.searchAll(q.ctx, m, query, func(found *lockstepv1.History) {
-		if !q.conn.rights(q.server).May(rights.Read, "/") {
+		if !q.conn.rights(q.server).May(authz.Read, "/") {
 			for _, gap := range found.GetMissing() { // it may concern locks that the client must not know of
 				gap.Principal, gap.Lost = "", 0
 			}
@@ -116,7 +116,7 @@ func (s *Server) searchAll(
 	}
 	own := searchResult{node: s.id.Node}
 	began := s.clocks.Mono.Now()
-	own.found, own.problem = s.search(ctx, q)
+	own.found, own.problem = s.bySearchTime(ctx, q)
 	own.work = s.clocks.Mono.Since(began)
 	answers <- own
 
@@ -172,8 +172,8 @@ func merged(members []*lockstepv1.Member, got map[string]searchResult, own strin
 	return answer
 }
 
-// search searches this node's own audit log.
-func (s *Server) search(ctx context.Context, q audit.Query) (audit.Found, string) {
+// bySearchTime searches this node's own audit log.
+func (s *Server) bySearchTime(ctx context.Context, q audit.Query) (audit.Found, string) {
 	if s.audit == nil {
 		return audit.Found{}, "it keeps no audit log: its audit.size is 0B"
 	}
@@ -200,7 +200,7 @@ func (s *Server) History(ctx context.Context, m *lockstepv1.ListHistory, done fu
 			}
 		}()
 		began := s.clocks.Mono.Now()
-		found, problem := s.search(ctx, q)
+		found, problem := s.bySearchTime(ctx, q)
 		if problem != "" {
 			done(nil, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_MEMBER, Detail: problem})
 			return

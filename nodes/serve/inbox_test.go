@@ -9,12 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 	"lockstep/transport"
 )
 
 func TestCallerThatReadsNoEventsIsCutOff(t *testing.T) {
-	shares, in := share.New(share.DefaultLimits(), nobody), newInbox(transport.Peer{Principal: "p"})
+	shares, in := fairshare.New(fairshare.DefaultLimits(), nobody), newInbox(transport.Peer{Principal: "p"})
 	account := shares.Enter("p")
 	in.onResize = unread(account)
 	c := (&Server{logger: slog.New(slog.DiscardHandler)}).newCaller(&conn{account: account}, in)
@@ -25,15 +25,15 @@ func TestCallerThatReadsNoEventsIsCutOff(t *testing.T) {
 	}
 	require.ErrorIs(t, in.Err(), ErrEnded)
 	require.ErrorIs(t, in.Err(), errSlowReader)
-	assert.Greater(t, shares.Usage(share.Answers).Used, int64(maxUnsentBytes))
+	assert.Greater(t, shares.Usage(fairshare.Answers).Used, int64(maxUnsentBytes))
 	in.drop()
-	assert.Zero(t, shares.Usage(share.Answers).Used)
+	assert.Zero(t, shares.Usage(fairshare.Answers).Used)
 }
 
 func TestIgnoredEventsTakeNoRoom(t *testing.T) {
-	shares, in := share.New(share.DefaultLimits(), nobody), newInbox(transport.Peer{Principal: "p"})
+	shares, in := fairshare.New(fairshare.DefaultLimits(), nobody), newInbox(transport.Peer{Principal: "p"})
 	in.onResize = unread(shares.Enter("p"))
 	(&Caller{inbox: in}).IgnoreEvents()
 	require.NoError(t, in.TryEnqueueMessage(&lockstepv1.NodeFrame{Session: 1}))
-	assert.Zero(t, shares.Usage(share.Answers).Used)
+	assert.Zero(t, shares.Usage(fairshare.Answers).Used)
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 	"lockstep/transport"
 )
 
@@ -87,11 +87,11 @@ func (q *request) answerLarge(counted time.Duration) {
 	switch {
 	case q.out.Err() != nil: // the client is gone
 	default:
-		if err := q.conn.account.Take(share.Answers, maxUnsentBytes); err != nil {
+		if err := q.conn.account.Take(fairshare.Answers, maxUnsentBytes); err != nil {
 			q.fail(exhausted(err))
 			return
 		}
-		q.conn.account.Add(share.Answers, -maxUnsentBytes) // the writer counts what the answer really takes
+		q.conn.account.Add(fairshare.Answers, -maxUnsentBytes) // the writer counts what the answer really takes
 		q.answerRead()
 	}
 }
@@ -114,13 +114,13 @@ func (q *request) acquireLargeSlot(operator bool) {
 }
 
 // unread returns a function that counts what the clients of a principal have not read.
-func unread(a *share.Account) func(change int) {
-	return func(change int) { a.Add(share.Answers, int64(change)) }
+func unread(a *fairshare.Account) func(change int) {
+	return func(change int) { a.Add(fairshare.Answers, int64(change)) }
 }
 
 // slowReader reports whether a stream has a backlog while its principal is over its limit of unread answers.
 func (c *conn) slowReader(out sink) bool {
-	return c.account.Full(share.Answers) && out.Pending() > slowReaderBytes
+	return c.account.Full(fairshare.Answers) && out.Pending() > slowReaderBytes
 }
 
 // deadlineWriter is a stream whose writes continue as long as the client keeps reading.

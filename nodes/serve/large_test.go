@@ -15,8 +15,8 @@ import (
 	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/replica"
-	"lockstep/nodes/share"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
@@ -80,7 +80,7 @@ func requestOf(t *testing.T, c *Caller, f *lockstepv1.ClientFrame) *request {
 func TestFullLockIsToldWhole(t *testing.T) {
 	r, path, holders := fullLock(t)
 	in, out := io.Pipe()
-	s, account := &Server{replica: r, clocks: clocks.Steady()}, share.New(share.DefaultLimits(), nobody).Enter("p")
+	s, account := &Server{replica: r, clocks: clocks.Steady()}, fairshare.New(fairshare.DefaultLimits(), nobody).Enter("p")
 	c := s.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(out, maxUnsentBytes)})
 	defer c.out.end(io.ErrClosedPipe)
 	defer in.Close()
@@ -104,8 +104,8 @@ func TestFullLockIsToldWhole(t *testing.T) {
 // a principal until its clients have read the earlier ones. Others still get theirs.
 func TestUnreadAnswersAreBounded(t *testing.T) {
 	r, path, _ := fullLock(t)
-	s := &Server{replica: r, clocks: clocks.Steady(), operators: everybody{}, largeSlots: share.NewFairSemaphore(maxConcurrentLarge())}
-	shares := share.New(share.DefaultLimits(), nobody)
+	s := &Server{replica: r, clocks: clocks.Steady(), operators: everybody{}, largeSlots: fairshare.NewFairSemaphore(maxConcurrentLarge())}
+	shares := fairshare.New(fairshare.DefaultLimits(), nobody)
 	ask := func(principal string) *lockstepv1.Problem {
 		account := shares.Enter(principal)
 		in, out := io.Pipe()
@@ -126,8 +126,8 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 			return problem
 		}
 	}
-	limit := share.DefaultLimits()[share.Answers]
-	shares.Enter("p").Add(share.Answers, limit-2*maxUnsentBytes) // left unread on other streams
+	limit := fairshare.DefaultLimits()[fairshare.Answers]
+	shares.Enter("p").Add(fairshare.Answers, limit-2*maxUnsentBytes) // left unread on other streams
 	asked := 1
 	for ; ask("p") == nil; asked++ {
 		require.Less(t, asked, 5)

@@ -11,8 +11,8 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/nodes/share"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/fairshare"
+	"lockstep/nodes/protoconv"
 )
 
 const (
@@ -80,7 +80,7 @@ func awaitLease(q *request) {
 	q.frame = nil // free the frame: its memory is no longer charged
 	q.server.replica.Read(func(e *engine.Engine) {
 		if id, waits := e.WaitingLease(hash); !waits {
-			q.reply(wire.Answer(&engine.Done{}))
+			q.reply(protoconv.Answer(&engine.Done{}))
 		} else if err := q.server.awaits.add(id, q); err != nil {
 			q.fail(exhausted(err))
 		}
@@ -94,7 +94,7 @@ func (a *awaits) add(id engine.SessionID, q *request) error {
 	if len(a.of[id]) == maxAwaits {
 		return fmt.Errorf("%d requests are already waiting for this lease: one is enough", maxAwaits)
 	}
-	if err := q.conn.account.Take(share.Reads, 1); err != nil {
+	if err := q.conn.account.Take(fairshare.Reads, 1); err != nil {
 		return err
 	}
 	if a.of == nil {
@@ -125,8 +125,8 @@ func (a *awaits) answer(id engine.SessionID, only *request) {
 			return false
 		}
 		w.timer.Stop()
-		w.conn.account.Add(share.Reads, -1)
-		w.reply(wire.Answer(&engine.Done{}))
+		w.conn.account.Add(fairshare.Reads, -1)
+		w.reply(protoconv.Answer(&engine.Done{}))
 		return true
 	})
 	if len(rest) == 0 {

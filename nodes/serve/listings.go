@@ -8,7 +8,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/protoconv"
 )
 
 const (
@@ -36,8 +36,8 @@ type view struct {
 func (q *request) newView() *view {
 	filtered, clocks := q.server.replica.View().For(q.Principal()), q.server.replica.Clocks()
 	v := &view{FilteredView: filtered, now: filtered.Time(), info: &lockstepv1.ReadInfo{
-		Node: q.server.id.Node, Position: wire.Position(after(filtered.Index())),
-		Linearizable: q.leadership != nil, AgeNs: int64(q.age), Routes: wire.PartialRoutes(filtered, cmp.Or(q.path, "/")),
+		Node: q.server.id.Node, Position: protoconv.Position(after(filtered.Index())),
+		Linearizable: q.leadership != nil, AgeNs: int64(q.age), Routes: protoconv.PartialRoutes(filtered, cmp.Or(q.path, "/")),
 	}}
 	if q.leadership != nil {
 		v.now = max(v.now, q.leadership.Now())
@@ -47,7 +47,7 @@ func (q *request) newView() *view {
 	}
 	v.info.NowNs = uint64(v.now)
 	for _, m := range clocks.Marks() {
-		v.info.Clocks = append(v.info.Clocks, wire.ClockMark(m.From, m.At))
+		v.info.Clocks = append(v.info.Clocks, protoconv.ClockMark(m.From, m.At))
 	}
 	return v
 }
@@ -93,7 +93,7 @@ func listLocks(q *request) {
 			out.More = true
 			break
 		}
-		out.Locks = append(out.Locks, wire.Lock(&l, q.view.now, q.view.IsLease))
+		out.Locks = append(out.Locks, protoconv.Lock(&l, q.view.now, q.view.IsLease))
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: out}})
 }
@@ -102,7 +102,7 @@ func listLocks(q *request) {
 func (q *request) describe() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
 	s := q.searcher()
 	return func(info *engine.SessionInfo) *lockstepv1.SessionInfo {
-		out := wire.Session(info)
+		out := protoconv.Session(info)
 		out.Ending = s.Ending(info)
 		if info.Lease { // it has neither heartbeats nor a connection
 			out.RemainingNs = remaining(q.view.LeaseEnd(info.ID), q.view.now)
@@ -169,7 +169,7 @@ func listWaiters(q *request) {
 			out.More = true
 			break
 		}
-		out.Waiters = append(out.Waiters, wire.Waiter(&w))
+		out.Waiters = append(out.Waiters, protoconv.Waiter(&w))
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_WaiterList{WaiterList: out}})
 }
@@ -178,7 +178,7 @@ func listWaiters(q *request) {
 func listLeftovers(q *request) {
 	m, out := q.frame.GetListLeftovers(), &lockstepv1.LeftoverList{Info: q.view.info}
 	page := newPage(m.GetLimit())
-	for l, principal := range q.view.Leftovers(q.path, wire.LeftoverAfter(m.GetAfter())) {
+	for l, principal := range q.view.Leftovers(q.path, protoconv.LeftoverAfter(m.GetAfter())) {
 		if m.GetPrincipal() != "" && principal != m.GetPrincipal() {
 			continue
 		}
@@ -186,7 +186,7 @@ func listLeftovers(q *request) {
 			out.More = true
 			break
 		}
-		out.Leftovers = append(out.Leftovers, wire.Leftover(l, principal))
+		out.Leftovers = append(out.Leftovers, protoconv.Leftover(l, principal))
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LeftoverList{LeftoverList: out}})
 }
@@ -197,10 +197,10 @@ func listRules(q *request) {
 	out := &lockstepv1.RuleList{Info: q.view.info}
 	if q.path != "" {
 		r, at := q.view.RulesOf(q.path)
-		out.Rules = append(out.Rules, wire.Rules(at, r))
+		out.Rules = append(out.Rules, protoconv.Rules(at, r))
 	} else {
 		for path, r := range q.view.AllRules() {
-			out.Rules = append(out.Rules, wire.Rules(path, r))
+			out.Rules = append(out.Rules, protoconv.Rules(path, r))
 		}
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RuleList{RuleList: out}})
@@ -210,14 +210,14 @@ func listDeadlocks(q *request) {
 	out := &lockstepv1.DeadlockList{Info: q.view.info}
 	broken := q.view.Deadlocks()
 	for i := range broken {
-		out.Deadlocks = append(out.Deadlocks, wire.Deadlock(&broken[i]))
+		out.Deadlocks = append(out.Deadlocks, protoconv.Deadlock(&broken[i]))
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_DeadlockList{DeadlockList: out}})
 }
 
 func getACL(q *request) {
 	list, version := q.view.ACL()
-	out := wire.ACL(list, version)
+	out := protoconv.ACL(list, version)
 	out.Principal, out.Operator = q.Principal(), q.operator()
 	out.Info = q.view.info
 	if !out.GetOperator() { // without rules, only the node knows who is an operator

@@ -10,8 +10,8 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/peers"
-	"lockstep/nodes/share"
 	"lockstep/transport"
 )
 
@@ -93,7 +93,7 @@ func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
 // finish ends a stream after a read error.
 func (o *streamSink) finish(ctx context.Context, err error) {
 	if errors.Is(err, io.EOF) || errors.Is(err, transport.ErrMalformed) || errors.Is(err, transport.ErrFrameTooLarge) ||
-		errors.As(err, new(*share.FullError)) {
+		errors.As(err, new(*fairshare.FullError)) {
 		// The client has finished, or has sent a malformed frame. Deliver the remaining replies
 		// before the stream ends.
 		_ = o.Close(ctx) // the stream ends either way
@@ -122,7 +122,7 @@ func (c *Caller) handleNext(ctx context.Context, frames *transport.FrameReader) 
 	if errors.Is(err, transport.ErrFrameTooLarge) {
 		c.problem(0, invalid("a frame is too large: %v", err))
 	}
-	if full, is := errors.AsType[*share.FullError](err); is {
+	if full, is := errors.AsType[*fairshare.FullError](err); is {
 		c.problem(0, exhausted(full))
 		c.pause = pauseWithoutMemory
 		c.backOff(ctx)

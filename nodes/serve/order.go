@@ -8,7 +8,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/internal/probe"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/protoconv"
 )
 
 // order keeps the frames for the sessions of one caller in log order.
@@ -130,7 +130,7 @@ func (c *Caller) answerFrame(session engine.SessionID, sequence uint64, result e
 	if refused, is := result.(*engine.Refused); is {
 		f = c.refusalFrame(refused)
 	} else {
-		f = wire.Answer(result)
+		f = protoconv.Answer(result)
 	}
 	f.Session, f.Sequence = uint64(session), sequence
 	return f

@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/engine"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/group/replica"
-	"lockstep/nodes/share"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
@@ -31,8 +31,8 @@ func (noOperator) Operator(string) bool { return false }
 // paced returns a function that makes requests of one principal, each on a stream of its own.
 func paced(t *testing.T) (stream func(ctx context.Context) *request) {
 	t.Helper()
-	s := &Server{operators: noOperator{}, largeSlots: share.NewFairSemaphore(1), clocks: clocks.Steady()}
-	account := share.New(share.DefaultLimits(), nobody).Enter("p")
+	s := &Server{operators: noOperator{}, largeSlots: fairshare.NewFairSemaphore(1), clocks: clocks.Steady()}
+	account := fairshare.New(fairshare.DefaultLimits(), nobody).Enter("p")
 	return func(ctx context.Context) *request {
 		o := &request{ctx: ctx, Caller: s.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(io.Discard, maxUnsentBytes)})}
 		t.Cleanup(func() { o.out.end(io.ErrClosedPipe) })
@@ -109,7 +109,7 @@ func TestConnectionForgetsSessionsThatAreGone(t *testing.T) {
 	r.Apply(1, 1, replica.AppendEntry(nil, 1, engine.Batch{Commands: []engine.Command{
 		&engine.OpenSession{SecretHash: [32]byte{1}, TTL: time.Hour, Grace: time.Hour / 2, Principal: "p"},
 	}}))
-	shares := share.New(share.DefaultLimits(), nobody)
+	shares := fairshare.New(fairshare.DefaultLimits(), nobody)
 	c, now := &conn{account: shares.Enter("p")}, new(leadership.Leadership)
 	r.Locked(func(e *engine.Engine) {
 		for id := range engine.SessionID(10 * minPruneSize) {
@@ -117,6 +117,6 @@ func TestConnectionForgetsSessionsThatAreGone(t *testing.T) {
 		}
 	})
 	assert.LessOrEqual(t, len(c.bound), minPruneSize)
-	assert.EqualValues(t, len(c.bound), shares.Usage(share.Bindings).Used)
+	assert.EqualValues(t, len(c.bound), shares.Usage(fairshare.Bindings).Used)
 	assert.True(t, c.isBound(now, 1), "session 1 lives")
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 	"lockstep/transport"
 )
 
@@ -18,12 +18,12 @@ import (
 func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 	in, out := io.Pipe()
 	server := &Server{
-		id: Identity{Node: "n1"}, logger: slog.New(slog.DiscardHandler), largeSlots: share.NewFairSemaphore(1), operators: everybody{},
+		id: Identity{Node: "n1"}, logger: slog.New(slog.DiscardHandler), largeSlots: fairshare.NewFairSemaphore(1), operators: everybody{},
 	}
 	server.clocks.Mono = clockwork.NewFakeClock()
 	var reported []string
 	server.bug = func(what string) { reported = append(reported, what) }
-	account := share.New(share.DefaultLimits(), nobody).Enter("p")
+	account := fairshare.New(fairshare.DefaultLimits(), nobody).Enter("p")
 	c := server.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(out, maxUnsentBytes)})
 	defer c.out.end(io.ErrClosedPipe)
 	frames := transport.NewFrameReader(in, transport.MaxFrame)

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine/rights"
-	"lockstep/nodes/wire"
+	"lockstep/engine/authz"
+	"lockstep/nodes/protoconv"
 	"lockstep/transport"
 	"lockstep/transport/password"
 )
@@ -59,7 +59,7 @@ func (s *Server) verifyPassword(presented credentials) (transport.Peer, error) {
 	list := s.ACL()
 	p := list.Password(presented.id)
 	if p == nil {
-		p = new(rights.Password) // no password has this hash
+		p = new(authz.Password) // no password has this hash
 	}
 	if subtle.ConstantTimeCompare(p.Hash[:], presented.hash[:]) != 1 || presented.user != "" && presented.user != p.Principal {
 		return transport.Peer{}, notPermitted(wrongPassword)
@@ -74,7 +74,7 @@ func (s *Server) verifyPassword(presented credentials) (transport.Peer, error) {
 }
 
 func notPermitted(why string) error {
-	return &ProblemError{wire.Problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", why)}
+	return &ProblemError{protoconv.Problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", why)}
 }
 
 // refreshACL returns nil when this node has every change that was acknowledged before the call. Callers share their proofs,
@@ -103,7 +103,7 @@ func passwordOf(peer transport.Peer) (id string, presented bool) {
 }
 
 // unusable returns why a peer may not use its password, or "".
-func (s *Server) unusable(list *rights.List, id string, peer transport.Peer) string {
+func (s *Server) unusable(list *authz.List, id string, peer transport.Peer) string {
 	var why string
 	switch p := list.Password(id); {
 	case p == nil || p.Principal != peer.Principal || p.Issued != peer.Issued.Unix():

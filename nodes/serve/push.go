@@ -6,9 +6,9 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/internal/probe"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/replica"
-	"lockstep/nodes/share"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/protoconv"
 )
 
 // pushes sends each session its events and the answers to its requests, in log order. They go to the caller that bound the
@@ -42,7 +42,7 @@ func (p *pushes) add(id engine.SessionID, c *Caller) {
 	p.forget(id)
 	p.receivers[id] = &receiver{Caller: c}
 	c.pushed[id] = struct{}{}
-	c.conn.account.Add(share.Bindings, 1)
+	c.conn.account.Add(fairshare.Bindings, 1)
 }
 
 // conn returns the connection that bound a session last, or nil.
@@ -78,7 +78,7 @@ func (p *pushes) forget(id engine.SessionID) {
 	if r := p.receivers[id]; r != nil {
 		delete(p.receivers, id)
 		delete(r.pushed, id)
-		r.conn.account.Add(share.Bindings, -1)
+		r.conn.account.Add(fairshare.Bindings, -1)
 	}
 }
 
@@ -130,7 +130,7 @@ func (p *pushes) collect(ev *engine.Event) {
 		r.events = &lockstepv1.SessionEvents{Session: uint64(ev.Session)}
 		p.pending = append(p.pending, r)
 	}
-	r.events.Events = append(r.events.Events, wire.Event(ev))
+	r.events.Events = append(r.events.Events, protoconv.Event(ev))
 	if ev.Kind == engine.EventSessionGone {
 		p.forget(ev.Session)
 	}

@@ -15,8 +15,8 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/replica"
-	"lockstep/nodes/share"
 	"lockstep/transport"
 )
 
@@ -49,11 +49,11 @@ func (o *tape) Pending() int { return 0 }
 // pushing is a server that has nothing but its pushes. Its callers bind session 1.
 type pushing struct {
 	*Server
-	shares *share.Table
+	shares *fairshare.Table
 }
 
 func newPushing() pushing {
-	return pushing{&Server{pushes: pushes{receivers: map[engine.SessionID]*receiver{}}}, share.New(share.DefaultLimits(), nobody)}
+	return pushing{&Server{pushes: pushes{receivers: map[engine.SessionID]*receiver{}}}, fairshare.New(fairshare.DefaultLimits(), nobody)}
 }
 
 func (p pushing) bind() (*Caller, *tape) {
@@ -121,13 +121,13 @@ func TestStreamIsToldOfAGap(t *testing.T) {
 	p.pushes.add(1, c)
 	assert.Empty(t, first.frames, "the same stream binds again")
 	_, second := p.bind()
-	assert.EqualValues(t, 1, p.shares.Usage(share.Bindings).Used)
+	assert.EqualValues(t, 1, p.shares.Usage(fairshare.Bindings).Used)
 	p.entry(nil, brokenBy(0))
 	p.pushes.interruptAll()
 	p.entry(nil, brokenBy(0))
 	assert.Equal(t, []string{"interrupted"}, first.frames)
 	assert.Equal(t, []string{"events 1", "interrupted"}, second.frames)
-	assert.Zero(t, p.shares.Usage(share.Bindings).Used)
+	assert.Zero(t, p.shares.Usage(fairshare.Bindings).Used)
 }
 
 func TestStateKeepsItsPlace(t *testing.T) {

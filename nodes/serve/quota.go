@@ -115,7 +115,7 @@ func (q *request) checkQuota() *lockstepv1.Problem {
 		}
 	case bySession:
 		minTokens = 1 - float64(quota)
-	case ordinary, large, search:
+	case ordinary, large, bySearchTime:
 	}
 	weight = max(weight, 1+q.length/bytesPerRequest) // includes fields that the command discards
 	wait := q.server.limiter.take(bucket, quota, weight, minTokens, q.server.clocks.Mono.Now())

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine/rights"
-	"lockstep/nodes/share"
+	"lockstep/engine/authz"
+	"lockstep/nodes/fairshare"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
@@ -32,8 +32,8 @@ func TestQuotaKeepsADebtLargerThanItsBucket(t *testing.T) {
 func TestRequestsThatAGatewayRefusesCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, in := &Server{clocks: clocks.Steady(), operators: noOperator{}}, newInbox(transport.Peer{Principal: "p"})
-		s.acl.Store(&knownACL{List: rights.List{Quotas: []rights.Quota{{Principal: "p", Requests: 10}}}})
-		c := s.newCaller(&conn{key: connKey{principal: "p"}, account: share.New(share.DefaultLimits(), nobody).Enter("p")}, in)
+		s.acl.Store(&knownACL{List: authz.List{Quotas: []authz.Quota{{Principal: "p", Requests: 10}}}})
+		c := s.newCaller(&conn{key: connKey{principal: "p"}, account: fairshare.New(fairshare.DefaultLimits(), nobody).Enter("p")}, in)
 		c.inbox = in
 		for range 10 {
 			assert.NoError(t, c.Charge())

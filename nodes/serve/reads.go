@@ -6,9 +6,9 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/propose"
-	"lockstep/nodes/share"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/protoconv"
 )
 
 // runAsync runs work concurrently with the caller's later requests. Meanwhile, the principal is charged for the whole frame, which
@@ -19,9 +19,9 @@ func (q *request) runAsync(work func()) {
 		return
 	}
 	account := q.conn.account
-	err := account.Check(share.Reads)
+	err := account.Check(fairshare.Reads)
 	if err == nil {
-		err = account.Take(share.Frames, int64(q.length))
+		err = account.Take(fairshare.Frames, int64(q.length))
 	}
 	if err != nil {
 		<-q.reads
@@ -29,11 +29,11 @@ func (q *request) runAsync(work func()) {
 		q.pause = pauseAfterRefusal
 		return
 	}
-	account.Add(share.Reads, 1)
+	account.Add(fairshare.Reads, 1)
 	go func() {
 		defer func() {
-			account.Add(share.Frames, -int64(q.length))
-			account.Add(share.Reads, -1)
+			account.Add(fairshare.Frames, -int64(q.length))
+			account.Add(fairshare.Reads, -1)
 			<-q.reads
 		}()
 		work()
@@ -82,7 +82,7 @@ func (q *request) confirmed() error {
 func (q *request) read() {
 	class := q.cost()
 	var counted time.Duration
-	if class == large || class == search {
+	if class == large || class == bySearchTime {
 		var ok bool
 		counted, ok = q.waitForShare()
 		if !ok {
@@ -99,7 +99,7 @@ func (q *request) read() {
 		q.answerState(class, counted)
 	case class == large:
 		q.answerLarge(counted)
-	case class == search:
+	case class == bySearchTime:
 		q.answerRead()
 		q.conn.account.SettleWork(q.searched, counted, q.server.clocks.Mono.Now())
 	default:
@@ -229,19 +229,19 @@ func (q *request) stateIn(view *engine.View) *lockstepv1.NodeFrame {
 	now, session := q.leadership.Now(), q.session
 	info, found := view.Session(session)
 	if !found {
-		return wire.Answer(&engine.Refused{
+		return protoconv.Answer(&engine.Refused{
 			Reason: engine.ReasonSessionUnknown, Detail: "the session has expired or ended and is gone; open a new one",
 		})
 	}
-	state := &lockstepv1.SessionState{Session: wire.Session(&info), Position: wire.Position(after(view.Index()))}
+	state := &lockstepv1.SessionState{Session: protoconv.Session(&info), Position: protoconv.Position(after(view.Index()))}
 	for _, g := range view.SessionGrants(session) {
-		state.Grants = append(state.Grants, &lockstepv1.HeldGrant{Grant: wire.Grant(&g), HoldRemainingNs: remaining(g.Until, now)})
+		state.Grants = append(state.Grants, &lockstepv1.HeldGrant{Grant: protoconv.Grant(&g), HoldRemainingNs: remaining(g.Until, now)})
 	}
 	for _, w := range view.SessionWaiters(session) {
-		state.Waiters = append(state.Waiters, wire.Waiter(&w))
+		state.Waiters = append(state.Waiters, protoconv.Waiter(&w))
 	}
 	for _, w := range view.SessionEnded(session) {
-		state.Ended = append(state.Ended, wire.WaitOutcome(&w))
+		state.Ended = append(state.Ended, protoconv.WaitOutcome(&w))
 	}
 	for sequence, result := range view.SessionAnswers(session) {
 		state.Answers = append(state.Answers, q.answerFrame(session, sequence, result))
@@ -253,12 +253,12 @@ func validate(q *request) {
 	v, answer := q.frame.GetValidate(), &lockstepv1.Validated{}
 	q.server.replica.Read(func(e *engine.Engine) {
 		now := q.leadership.Now()
-		answer.Position = wire.Position(after(e.Index()))
+		answer.Position = protoconv.Position(after(e.Index()))
 		g, ok := e.FindGrant(q.path, q.session, engine.OwnerID(v.GetOwner()))
 		if !ok || !e.HadToken(&g, engine.Token(v.GetToken())) { // the client may not have heard of a conversion yet
 			return
 		}
-		answer.Held, answer.Grant = true, wire.Grant(&g)
+		answer.Held, answer.Grant = true, protoconv.Grant(&g)
 		answer.HoldRemainingNs = remaining(g.Until, now)
 	})
 	if !answer.GetHeld() && !v.GetForHold() {

@@ -9,8 +9,8 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/probe"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/peers"
-	"lockstep/nodes/share"
 	"lockstep/transport"
 )
 
@@ -21,8 +21,8 @@ const relayTimeout = 750 * time.Millisecond
 const relayBytes = 8 << 20
 
 // unsent returns a function that counts the requests of a principal that this node holds for the leader.
-func unsent(a *share.Account) func(change int) {
-	return func(change int) { a.Add(share.Frames, int64(change)) }
+func unsent(a *fairshare.Account) func(change int) {
+	return func(change int) { a.Add(fairshare.Frames, int64(change)) }
 }
 
 // relay forwards a client's stream to the leader. It ends when either side does. The client then
@@ -48,7 +48,7 @@ func (s *Server) openRelay(ctx context.Context, c *conn, purpose transport.Purpo
 		return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER,
 			cmp.Or(s.cluster.NotReadyReason(), s.id.Node+" was elected and is becoming leader; try again"))
 	}
-	if err := c.account.Take(share.Relays, 1); err != nil {
+	if err := c.account.Take(fairshare.Relays, 1); err != nil {
 		return nil, exhausted(err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
@@ -58,7 +58,7 @@ func (s *Server) openRelay(ctx context.Context, c *conn, purpose transport.Purpo
 		RelayedSerial: c.client.Serial, RelayedIssuedS: c.client.Issued.Unix(),
 	})
 	if err != nil {
-		c.account.Add(share.Relays, -1)
+		c.account.Add(fairshare.Relays, -1)
 		return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" cannot reach the leader "+node+": "+err.Error())
 	}
 	return &relay{node: node, out: out, writer: transport.NewCountedWriter(out.Stream, relayBytes, unsent(c.account))}, nil
@@ -97,10 +97,10 @@ func (c *Caller) forward(ctx context.Context, payload []byte) *lockstepv1.Proble
 		go func() {
 			c.copyResponses(opened)
 			s.untrack(opened)
-			c.conn.account.Add(share.Relays, -1)
+			c.conn.account.Add(fairshare.Relays, -1)
 		}()
 	}
-	if c.conn.account.Full(share.Frames) && c.relay.writer.Pending() > slowReaderBytes {
+	if c.conn.account.Full(fairshare.Frames) && c.relay.writer.Pending() > slowReaderBytes {
 		c.relay.close() // the client sends faster than the leader reads
 		return nil
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/peers"
-	"lockstep/nodes/share"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
@@ -26,10 +26,10 @@ func (unreachable) Open(context.Context, string, lockstepv1.Hello_Kind, transpor
 
 func TestRelayThatCannotBeOpenedCostsNothing(t *testing.T) {
 	s := &Server{raft: &electing{leader: "n2"}, cluster: member{}, peers: unreachable{}}
-	shares := share.New(share.DefaultLimits(), nobody)
+	shares := fairshare.New(fairshare.DefaultLimits(), nobody)
 	_, problem := s.openRelay(t.Context(), &conn{account: shares.Enter("p")}, transport.PurposeOps)
 	assert.Contains(t, problem.GetDetail(), "cannot reach the leader n2")
-	assert.Zero(t, shares.Usage(share.Relays).Used)
+	assert.Zero(t, shares.Usage(fairshare.Relays).Used)
 }
 
 // resettable is a stream that records its reset.
@@ -49,7 +49,7 @@ func TestRelayEndsOnlyWhenAnotherNodeLeads(t *testing.T) {
 			stream := new(resettable)
 			r := &relay{node: "n2", out: &peers.Outbound{Stream: stream}, writer: transport.NewFrameWriter(io.Discard, relayBytes)}
 			s := &Server{raft: &electing{leader: leader}, relays: map[*relay]struct{}{r: {}}, changed: make(chan struct{})}
-			notice(&Caller{server: s, relay: r, conn: &conn{account: share.New(share.DefaultLimits(), nobody).Enter("p")}})
+			notice(&Caller{server: s, relay: r, conn: &conn{account: fairshare.New(fairshare.DefaultLimits(), nobody).Enter("p")}})
 			assert.Equal(t, ends, stream.reset, "after %s, with the leader %q", name, leader)
 			r.close()
 		}
@@ -60,7 +60,7 @@ func TestRelayEndsOnlyWhenAnotherNodeLeads(t *testing.T) {
 func TestRelayedHeartbeatWithoutRoomIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sent bytes.Buffer
-		s, account := &Server{raft: &electing{}, clocks: clocks.Steady()}, share.New(share.DefaultLimits(), nobody).Enter("p")
+		s, account := &Server{raft: &electing{}, clocks: clocks.Steady()}, fairshare.New(fairshare.DefaultLimits(), nobody).Enter("p")
 		c := s.newCaller(&conn{account: account, relay: true}, piped{transport.NewFrameWriter(&sent, maxUnsentBytes)})
 		defer c.out.end(io.ErrClosedPipe)
 		for range cap(c.reads) {

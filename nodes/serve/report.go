@@ -9,7 +9,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/audit"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/protoconv"
 	"lockstep/transport"
 )
 
@@ -30,7 +30,7 @@ func (s *Server) sendReport(w io.Writer, client *transport.Peer) error {
 		return err
 	}
 	if s.report == nil {
-		return &ProblemError{wire.Problem(lockstepv1.Code_CODE_INVALID, "%s writes no reports", s.id.Node)}
+		return &ProblemError{protoconv.Problem(lockstepv1.Code_CODE_INVALID, "%s writes no reports", s.id.Node)}
 	}
 	if !s.reporting.CompareAndSwap(false, true) {
 		return &ProblemError{&lockstepv1.Problem{
@@ -55,7 +55,7 @@ func (s *Server) WaitGraph() *lockstepv1.WaitGraph {
 		query.Pollers = s.attempts.Pollers(query.Now)
 	}
 	graph := view.WaitGraph(query)
-	out := wire.WaitGraph(&graph)
+	out := protoconv.WaitGraph(&graph)
 	out.Info = &lockstepv1.ReadInfo{Node: s.id.Node, NowNs: uint64(query.Now)}
 	var blockers []engine.SessionID
 	for _, root := range graph.Roots {
@@ -65,7 +65,7 @@ func (s *Server) WaitGraph() *lockstepv1.WaitGraph {
 	}
 	slices.Sort(blockers)
 	for _, session := range view.SessionsAt(slices.Compact(blockers)) {
-		out.Sessions = append(out.Sessions, wire.Session(&session))
+		out.Sessions = append(out.Sessions, protoconv.Session(&session))
 	}
 	return out
 }

@@ -8,7 +8,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/api/routes"
 	"lockstep/engine"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/protoconv"
 )
 
 // Routes returns the table that this node has applied, or nil if its cluster belongs to no federation.
@@ -24,7 +24,7 @@ func (s *Server) federation() string {
 
 // refusalFrame returns a refusal without what the caller may not read, and with the addresses of a cluster that it names.
 func (c *Caller) refusalFrame(refused *engine.Refused) *lockstepv1.NodeFrame {
-	frame := wire.Answer(c.redact(refused))
+	frame := protoconv.Answer(c.redact(refused))
 	table := c.server.Routes()
 	frame.GetRefusal().Federated = table != nil
 	if refused.Reason == engine.ReasonMoved && table != nil {
@@ -45,21 +45,21 @@ func (q *request) checkReadRoutes() *engine.Refused {
 }
 
 func getRoutes(q *request) {
-	out := &lockstepv1.Routes{Table: wire.RouteTable(q.view.Routes())}
+	out := &lockstepv1.Routes{Table: protoconv.RouteTable(q.view.Routes())}
 	if d := q.view.Draining(); d.Number != 0 {
-		out.Draining = wire.Draining(&d)
+		out.Draining = protoconv.Draining(&d)
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Routes{Routes: out}})
 }
 
 func checkGetRange(f *lockstepv1.ClientFrame) string {
 	m := f.GetGetRange()
-	return cmp.Or(errorText(wire.FromRange(m.GetRange()).Validate()), checkCursor(m.GetAfter()))
+	return cmp.Or(errorText(protoconv.FromRange(m.GetRange()).Validate()), checkCursor(m.GetAfter()))
 }
 
 func getRange(q *request) {
 	m, view := q.frame.GetGetRange(), q.server.replica.View()
-	r, table := wire.FromRange(m.GetRange()), view.Routes()
+	r, table := protoconv.FromRange(m.GetRange()), view.Routes()
 	if table == nil {
 		q.refuse(&engine.Refused{Reason: engine.ReasonRoutes, Detail: "the cluster belongs to no federation: begin with `lockstep routes init`"})
 		return
@@ -69,9 +69,9 @@ func getRange(q *request) {
 		out = pageOfValues(view, r, m.GetAfter())
 	} else {
 		summary := view.Summarize(r)
-		out = wire.RangeSummary(&summary)
+		out = protoconv.RangeSummary(&summary)
 		for i := range summary.Locks {
-			out.Locks = append(out.Locks, wire.Lock(&summary.Locks[i], max(view.Time(), q.leadership.Now()), view.Unfiltered().IsLease))
+			out.Locks = append(out.Locks, protoconv.Lock(&summary.Locks[i], max(view.Time(), q.leadership.Now()), view.Unfiltered().IsLease))
 		}
 	}
 	out.Served = !table.Confirmed || slices.ContainsFunc(table.Routes.In(r), table.Owns)
@@ -86,7 +86,7 @@ func pageOfValues(view *engine.View, r routes.Range, after string) *lockstepv1.R
 			out.More = true
 			break
 		}
-		out.Page = append(out.Page, wire.CopiedValue(&v))
+		out.Page = append(out.Page, protoconv.CopiedValue(&v))
 	}
 	return out
 }

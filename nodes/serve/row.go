@@ -93,8 +93,8 @@ const (
 	// bySession is large if its session has many grants and waiters. It may overdraw like releasing: after a change of leader, a
 	// client keeps its locks only if it gets their state.
 	bySession
-	// search is charged the time that all nodes together work for it.
-	search
+	// bySearchTime is charged the time that all nodes together work for it.
+	bySearchTime
 )
 
 // bodies is the set of all requests.

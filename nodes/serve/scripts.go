@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 )
 
 // A Redis client may load a script through one node and run it through another. So the leader caches the sources. It never parses them.
@@ -15,7 +15,7 @@ import (
 const MaxScript = 32 << 10
 
 // NewScripts returns a cache of scripts by ScriptName. An item's size is the length of its source.
-func NewScripts[V any]() *share.Cache[V] { return share.NewCache[V](8*MaxScript, 64*MaxScript) }
+func NewScripts[V any]() *fairshare.Cache[V] { return fairshare.NewCache[V](8*MaxScript, 64*MaxScript) }
 
 // ScriptName returns the name under which Redis clients know a script. Each principal has names of its own, so a
 // collision harms nobody else.

@@ -10,15 +10,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 	"lockstep/transport"
 )
 
 func TestEqualSearchesShareAnAnswerThatHasNotBegun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server := &Server{logger: slog.New(slog.DiscardHandler), largeSlots: share.NewFairSemaphore(1), operators: everybody{}}
+		server := &Server{logger: slog.New(slog.DiscardHandler), largeSlots: fairshare.NewFairSemaphore(1), operators: everybody{}}
 		server.clocks.Mono = clockwork.NewFakeClock()
-		account := share.New(share.DefaultLimits(), nobody).Enter("p")
+		account := fairshare.New(fairshare.DefaultLimits(), nobody).Enter("p")
 		proceed := make(chan struct{})
 		searches := &row{answer: func(q *request) { // the total says which request has searched
 			<-proceed

@@ -12,8 +12,8 @@ import (
 	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/nodes/inspect/selection"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/inspect/search"
+	"lockstep/nodes/protoconv"
 )
 
 const (
@@ -55,9 +55,9 @@ type leaderKnowledge struct {
 	now      time.Time
 }
 
-var _ selection.Leader = leaderKnowledge{}
+var _ search.Leader = leaderKnowledge{}
 
-// Heard implements selection.Leader.
+// Heard implements search.Leader.
 func (k leaderKnowledge) Heard(id engine.SessionID) time.Duration {
 	if k.q.leadership == nil {
 		return 0
@@ -65,7 +65,7 @@ func (k leaderKnowledge) Heard(id engine.SessionID) time.Duration {
 	return k.q.leadership.Heard(id)
 }
 
-// Connection implements selection.Leader.
+// Connection implements search.Leader.
 func (k leaderKnowledge) Connection(id engine.SessionID, principal string) (address string, rate float64) {
 	if k.q.leadership == nil || !k.operator && principal != k.q.Principal() {
 		return "", 0
@@ -76,12 +76,12 @@ func (k leaderKnowledge) Connection(id engine.SessionID, principal string) (addr
 	return "", 0
 }
 
-func (q *request) searcher() *selection.Searcher {
+func (q *request) searcher() *search.Searcher {
 	known := leaderKnowledge{q: q}
 	if q.leadership != nil {
 		known.operator, known.now = q.operator(), q.server.clocks.Mono.Now()
 	}
-	return &selection.Searcher{View: q.view.FilteredView, Now: q.view.now, Leader: known, Step: q.turn.step}
+	return &search.Searcher{View: q.view.FilteredView, Now: q.view.now, Leader: known, Step: q.turn.step}
 }
 
 func searchLocks(q *request) {
@@ -96,7 +96,7 @@ func searchLocks(q *request) {
 	var mentioned []engine.SessionID
 	for _, ref := range found.Items {
 		info, more := ref.Info(maxFoundHolders)
-		lock := wire.Lock(&info, q.view.now, q.view.IsLease)
+		lock := protoconv.Lock(&info, q.view.now, q.view.IsLease)
 		lock.MoreHolders = uint32(more)
 		q.addDemand(lock)
 		if !page.reserve(2*len(info.Holders), proto.Size(lock)) { // a session with its label is about two records

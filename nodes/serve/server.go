@@ -12,13 +12,13 @@ import (
 	"lockstep/api/routes"
 	"lockstep/engine"
 	"lockstep/nodes/audit"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/inspect/attempts"
 	"lockstep/nodes/peerrpc"
 	"lockstep/nodes/peers"
-	"lockstep/nodes/share"
 	"lockstep/nodes/spans"
 	"lockstep/nodes/splitbrain"
 	"lockstep/transport"
@@ -38,7 +38,7 @@ type Peers interface {
 		ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
 	) (*peers.Outbound, error)
 	Handle(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.Handler)
-	Admit(c peers.Client) (account *share.Account, leave func(), refused *lockstepv1.Problem)
+	Admit(c peers.Client) (account *fairshare.Account, leave func(), refused *lockstepv1.Problem)
 	Refusal(node string) string
 }
 
@@ -137,7 +137,7 @@ type Server struct {
 	awaits    awaits
 	keyQueues keyQueues
 	attempts  attempts.Table
-	scripts   *share.Cache[[]byte]
+	scripts   *fairshare.Cache[[]byte]
 	fresh     freshness
 	started   int64
 	// certificates may be nil.
@@ -161,7 +161,7 @@ type Server struct {
 	// failedValidations counts the grants that a client wanted to validate and that had ended.
 	failedValidations atomic.Uint64
 	// largeSlots limits how many large replies are prepared at once, and is fair among principals.
-	largeSlots  *share.FairSemaphore
+	largeSlots  *fairshare.FairSemaphore
 	proofs      proofs
 	statusCache statusCache
 	// searchGroups lets equal searches share one answer.
@@ -196,7 +196,7 @@ func New(deps Deps) *Server {
 		started: int64(deps.Clocks.Boot()), certificates: deps.Certificates, counted: deps.AddCounts,
 		diskFree: deps.DiskFree, heartbeatTimeout: deps.HeartbeatTimeout, splitBrain: deps.SplitBrain, tracer: deps.Tracer,
 		relays: map[*relay]struct{}{}, changed: make(chan struct{}),
-		largeSlots: share.NewFairSemaphore(maxConcurrentLarge()), backupLock: make(chan struct{}, 1), bug: deps.Bug,
+		largeSlots: fairshare.NewFairSemaphore(maxConcurrentLarge()), backupLock: make(chan struct{}, 1), bug: deps.Bug,
 		report: deps.Report, meter: deps.Meter,
 	}
 	s.conns = conns{open: map[connKey]*conn{}, next: deps.RelayBase}

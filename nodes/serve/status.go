@@ -6,8 +6,8 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/engine/rights"
-	"lockstep/nodes/wire"
+	"lockstep/engine/authz"
+	"lockstep/nodes/protoconv"
 )
 
 // probeQuorum finds out whether a quorum answers now.
@@ -22,7 +22,7 @@ func (s *Server) probeQuorum() {
 // status replies with this node's status.
 func status(q *request) {
 	st := q.server.Status()
-	if !q.conn.rights(q.server).May(rights.Read, "/") {
+	if !q.conn.rights(q.server).May(authz.Read, "/") {
 		hideCounts(st)
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Status{Status: st}})
@@ -77,7 +77,7 @@ func (s *Server) Status() *lockstepv1.Status {
 		st.Sessions, st.Leases, st.Locks, st.Waiters, st.Values = c.Sessions, c.Leases, c.Locks, c.Waiters, c.Values
 		st.LastToken = uint64(e.LastToken())
 		st.LogTimeNs = uint64(e.Time())
-		st.Position = wire.Position(after(e.Index()))
+		st.Position = protoconv.Position(after(e.Index()))
 	})
 	return st
 }

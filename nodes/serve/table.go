@@ -51,7 +51,7 @@ var table = map[protoreflect.Name]*row{
 	"explain":        {who: readsLock, path: "path", consistency: asRequested, cost: large, answer: explain},
 	"list_sessions":  {who: anybody, consistency: asRequested, cost: large, answer: listSessions, check: checkListSessions},
 	"list_deadlocks": {who: anybody, consistency: asRequested, cost: large, answer: listDeadlocks},
-	"list_history":   {who: readsHistory, path: "prefix", consistency: rightsKnown, cost: search, answer: listHistory, check: checkHistory},
+	"list_history":   {who: readsHistory, path: "prefix", consistency: rightsKnown, cost: bySearchTime, answer: listHistory, check: checkHistory},
 
 	// The cluster.
 	"get_status":    {who: anybody, consistency: quorumProbed, cost: large, answer: status},

@@ -12,7 +12,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/engine/mode"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/protoconv"
 )
 
 func TestEveryRequestHasAWholeRow(t *testing.T) {
@@ -23,11 +23,11 @@ func TestEveryRequestHasAWholeRow(t *testing.T) {
 		assert.NotZero(t, r.consistency, "say how fresh its answer must be")
 		assert.NotZero(t, r.cost, "say what it costs")
 		assert.NotNil(t, r.answer, "say who answers it")
-		assert.Equal(t, r.consistency == inLog, wire.Command(frame) != nil, "the log decides commands, and only those")
+		assert.Equal(t, r.consistency == inLog, protoconv.Command(frame) != nil, "the log decides commands, and only those")
 		assert.Equal(t, r.consistency == asRequested, fields.ByName("consistency") != nil, "a request with a Consistency gets what it asks for")
 		if r.consistency == inLog || r.consistency == byLeader || r.consistency == byLeaderAtOnce {
 			assert.NotContains(t, []access{readsBelow, readsLock, readsHistory}, r.who, "only reads are checked for these rights")
-			assert.NotContains(t, []cost{large, bySession, search}, r.cost, "only reads are charged these costs")
+			assert.NotContains(t, []cost{large, bySession, bySearchTime}, r.cost, "only reads are charged these costs")
 		}
 		names := r.consistency != inLog && (fields.ByName("path") != nil || fields.ByName("prefix") != nil)
 		assert.Equal(t, names, fields.ByName(r.path) != nil, "a read says which of its fields is the path")

@@ -5,7 +5,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 )
 
 const (
@@ -18,11 +18,11 @@ const (
 // turn is the use of a slot for large replies. Long work is charged and interrupted piece by piece, so its principal pays for all
 // of it, and others wait for one piece only.
 type turn struct {
-	slots     *share.FairSemaphore
+	slots     *fairshare.FairSemaphore
 	clock     clockwork.Clock
 	principal string
 	// account is nil for an operator, who is not charged.
-	account *share.Account
+	account *fairshare.Account
 	// began is the start of the current piece, and counted what was charged for it in advance.
 	began   time.Time
 	counted time.Duration

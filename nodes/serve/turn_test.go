@@ -9,13 +9,13 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 )
 
 func TestLongWorkLetsOthersInAndIsChargedInFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		clock, slots := clockwork.NewFakeClock(), share.NewFairSemaphore(1)
-		account := share.New(share.DefaultLimits(), func(string) bool { return false }).Enter("busy")
+		clock, slots := clockwork.NewFakeClock(), fairshare.NewFairSemaphore(1)
+		account := fairshare.New(fairshare.DefaultLimits(), func(string) bool { return false }).Enter("busy")
 		slots.Acquire("busy")
 		work := turn{slots: slots, clock: clock, principal: "busy", account: account, began: clock.Now()}
 		served := map[string]*atomic.Bool{"busy": {}, "other": {}}

@@ -6,7 +6,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/protoconv"
 )
 
 // maxUsages is the maximum number of principals whose usage an answer reports.
@@ -36,7 +36,7 @@ func (s *Server) usages(principal string, operator bool) (all []*lockstepv1.Usag
 			cmp.Compare(b.Sessions, a.Sessions), cmp.Compare(a.Principal, b.Principal))
 	})
 	for _, u := range used[:min(len(used), maxUsages)] {
-		usage := wire.Usage(u)
+		usage := protoconv.Usage(u)
 		n := loads[u.Principal]
 		usage.RequestsPerSecond, usage.Busiest = n.all.now(now), n.busiest(now)
 		all = append(all, usage)

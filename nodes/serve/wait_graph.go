@@ -6,7 +6,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/protoconv"
 )
 
 // defaultTrees is how many trees a wait graph has by default, and maxTrees the maximum.
@@ -19,7 +19,7 @@ func getWaitGraph(q *request) {
 		query.Pollers = q.server.attempts.Pollers(q.view.now)
 	}
 	graph := q.view.WaitGraph(query)
-	out := wire.WaitGraph(&graph)
+	out := protoconv.WaitGraph(&graph)
 	out.Info = q.view.info
 	out.Sessions = q.describeMentioned(q.completeTrees(out.GetRoots(), graph.Roots, nil))
 	q.replyFound(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_WaitGraph{WaitGraph: out}})

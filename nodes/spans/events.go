@@ -8,7 +8,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/engine"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/internal/tracecontext"
 	"lockstep/nodes/group/replica"
 )
@@ -78,7 +78,7 @@ func asksFor(events []engine.Event, path string) bool {
 func (t *Tracer) link(e *engine.Engine, wait *engine.Event, holder engine.Grant) {
 	span, links := spanOf(holder.Source), t.blockers[wait.Waiter]
 	known := slices.ContainsFunc(links, func(l trace.Link) bool { return l.SpanContext.Equal(span) })
-	if known || !span.IsValid() || !e.RightsOf(wait.Client.Principal).May(rights.Read, holder.Path) {
+	if known || !span.IsValid() || !e.RightsOf(wait.Client.Principal).May(authz.Read, holder.Path) {
 		return
 	}
 	attributes := []attribute.KeyValue{keyPath.String(holder.Path), token(holder.Token)}

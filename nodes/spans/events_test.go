@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/engine"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/spans"
 	"lockstep/transport/clocks"
@@ -25,8 +25,8 @@ func TestWaiterLinksOnlyToHoldersThatItMayRead(t *testing.T) {
 			&engine.BecomeLeader{Node: "n1", Term: 1},
 			&engine.OpenSession{SecretHash: [32]byte{1}, Principal: "ops", TTL: time.Minute, Grace: 10 * time.Second},
 			&engine.SetRules{Request: request(1), Path: "/a", Hierarchy: engine.On},
-			&engine.SetACL{Request: request(2), List: rights.List{Rules: []rights.Rule{
-				{Principal: "ops", Path: "/", Verbs: rights.Admin | rights.Acquire}, {Principal: "team", Path: "/a/b", Verbs: rights.Acquire},
+			&engine.SetACL{Request: request(2), List: authz.List{Rules: []authz.Rule{
+				{Principal: "ops", Path: "/", Verbs: authz.Admin | authz.Acquire}, {Principal: "team", Path: "/a/b", Verbs: authz.Acquire},
 			}}},
 			&engine.Acquire{Request: request(3), Owner: 1, Path: "/a", Mode: engine.Exclusive, Source: source()},
 			&engine.AcquireLease{

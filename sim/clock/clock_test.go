@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/sim/gate"
+	"lockstep/sim/sandbox"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
@@ -18,7 +18,7 @@ func inTime(t *testing.T, rate int64, do func(t *testing.T, p *Process, c clocks
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		p := NewProcess(NewTrue(), rate, time.Hour)
-		do(t, p, p.Clocks(gate.New()))
+		do(t, p, p.Clocks(sandbox.New()))
 	})
 }
 

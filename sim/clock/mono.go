@@ -5,13 +5,13 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/sim/gate"
+	"lockstep/sim/sandbox"
 )
 
 // mono is the monotonic clock as seen by one process.
 type mono struct {
 	machine *Process
-	gate    *gate.Gate
+	gate    *sandbox.Gate
 }
 
 var _ clockwork.Clock = (*mono)(nil)

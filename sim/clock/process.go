@@ -7,7 +7,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/sim/gate"
+	"lockstep/sim/sandbox"
 	"lockstep/transport/clocks"
 )
 
@@ -54,17 +54,17 @@ func NewProcess(w *True, rate int64, offset time.Duration) *Process {
 }
 
 // Clocks returns the clocks for a process on this machine. Their calls pass the gate.
-func (p *Process) Clocks(g *gate.Gate) clocks.Clocks {
+func (p *Process) Clocks(g *sandbox.Gate) clocks.Clocks {
 	m := &mono{p, g}
 	return clocks.Clocks{Mono: m, Boot: m.boot, Wall: m.wall}
 }
 
 // Ungated returns the machine's monotonic clock for users outside its processes, such as its
 // network. The clock can be read whether or not a process runs.
-func (p *Process) Ungated() clockwork.Clock { return p.Clocks(gate.New()).Mono }
+func (p *Process) Ungated() clockwork.Clock { return p.Clocks(sandbox.New()).Mono }
 
 // Timers counts the pending timers and tickers of the process with the gate g.
-func (p *Process) Timers(g *gate.Gate) (pending int) {
+func (p *Process) Timers(g *sandbox.Gate) (pending int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for e := p.timers.Front(); e != nil; e = e.Next() {

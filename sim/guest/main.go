@@ -1,6 +1,6 @@
 //go:build wasip1
 
-// Command guest runs package program, the simulated world. It is compiled to WebAssembly with the
+// Command guest runs package runner, the simulated world. It is compiled to WebAssembly with the
 // build tag probes. Package sim/host runs it and provides its time and randomness.
 package main
 
@@ -11,7 +11,7 @@ import (
 	"runtime/debug"
 	"time"
 
-	"lockstep/sim/program"
+	"lockstep/sim/runner"
 )
 
 const (
@@ -26,7 +26,7 @@ func main() {
 	debug.SetGCPercent(garbage)
 	debug.SetMemoryLimit(heapLimit)
 	go warm()
-	if err := program.Run(program.Deps{Args: os.Args[1:], Plan: os.Stdin, History: os.Stdout, Log: os.Stderr}); err != nil {
+	if err := runner.Run(runner.Deps{Args: os.Args[1:], Plan: os.Stdin, History: os.Stdout, Log: os.Stderr}); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}

@@ -20,7 +20,7 @@ const BubbleVariable = "LOCKSTEP_BUBBLE"
 // native: in any other build, virtual time stands still while a goroutine waits for a mutex, and a
 // paused simulated process may hold one forever.
 type Native struct {
-	// Program is the path of package program's test binary.
+	// Program is the path of package runner's test binary.
 	Program string
 }
 

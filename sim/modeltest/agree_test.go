@@ -14,7 +14,7 @@ import (
 	"lockstep/engine"
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/model"
-	"lockstep/sim/neutral"
+	"lockstep/sim/historyconv"
 )
 
 func TestProp_ModelAnswersAsTheEngineDoes(t *testing.T) {
@@ -105,7 +105,7 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 		out := e.Apply(entry)
 		n := history.Entry{Index: entry.Index, Term: entry.Term, Time: time.Duration(entry.Time)}
 		for _, c := range entry.Commands {
-			n.Commands = append(n.Commands, neutral.To[history.Command](c))
+			n.Commands = append(n.Commands, historyconv.To[history.Command](c))
 		}
 		results, changes := m.Apply(n)
 		where := func(what string, i int) string {
@@ -116,7 +116,7 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 			return s
 		}
 		for i, r := range out.Results {
-			want := neutral.To[history.Result](r)
+			want := historyconv.To[history.Result](r)
 			want.Detail = "" // the model has no error texts
 			want.Links, results[i].Links = history.VictimOf(want.Links), history.VictimOf(results[i].Links)
 			if want != results[i] {
@@ -136,8 +136,8 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 			}
 		}
 		for i := range max(len(out.Events), len(changes)) {
-			if i >= len(out.Events) || i >= len(changes) || neutral.To[history.Change](out.Events[i]) != changes[i] {
-				require.Equal(t, neutral.To[[]history.Change](out.Events), changes, where("change", i))
+			if i >= len(out.Events) || i >= len(changes) || historyconv.To[history.Change](out.Events[i]) != changes[i] {
+				require.Equal(t, historyconv.To[[]history.Change](out.Events), changes, where("change", i))
 			}
 			happened[changes[i].Kind.String()]++
 			happened[changes[i].Kind.String()+" for "+changes[i].Reason.String()]++
@@ -194,7 +194,7 @@ func readsAgree(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m 
 	}
 	var locks []history.Lock
 	for l := range v.Locks(prefix, after) {
-		locks = append(locks, neutral.To[history.Lock](l))
+		locks = append(locks, historyconv.To[history.Lock](l))
 	}
 	seen, _ := m.Locks(prefix, after, 0)
 	require.Equal(t, locks, seen, where)
@@ -205,24 +205,24 @@ func readsAgree(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m 
 	}
 	var waiters []history.Waiter
 	for x := range v.Waiters(prefix, after, engine.WaiterID(afterWaiter)) {
-		waiters = append(waiters, neutral.To[history.Waiter](x))
+		waiters = append(waiters, historyconv.To[history.Waiter](x))
 	}
 	seenWaiters, _ := m.Waiters(prefix, after, afterWaiter, 0)
 	require.Equal(t, waiters, seenWaiters, where)
 
 	var sessions []history.SessionInfo
 	for s := range v.Sessions(0) {
-		sessions = append(sessions, neutral.To[history.SessionInfo](s))
+		sessions = append(sessions, historyconv.To[history.SessionInfo](s))
 		info, grants, waits, ended, found := m.Session(uint64(s.ID))
 		require.True(t, found)
-		require.Equal(t, neutral.To[history.SessionInfo](s), info, where)
-		require.Equal(t, neutral.To[[]history.Grant](e.SessionGrants(s.ID)), grants, where)
-		require.Equal(t, neutral.To[[]history.Waiter](e.SessionWaiters(s.ID)), waits, where)
-		require.Equal(t, neutral.To[[]history.WaitOutcome](e.SessionEnded(s.ID)), append([]history.WaitOutcome(nil), ended...), where)
+		require.Equal(t, historyconv.To[history.SessionInfo](s), info, where)
+		require.Equal(t, historyconv.To[[]history.Grant](e.SessionGrants(s.ID)), grants, where)
+		require.Equal(t, historyconv.To[[]history.Waiter](e.SessionWaiters(s.ID)), waits, where)
+		require.Equal(t, historyconv.To[[]history.WaitOutcome](e.SessionEnded(s.ID)), append([]history.WaitOutcome(nil), ended...), where)
 	}
 	seenSessions, _ := m.Sessions(0, 0)
 	require.Equal(t, sessions, seenSessions, where)
-	deadlocks, seenDeadlocks := neutral.To[[]history.Deadlock](v.Deadlocks()), slices.Clone(m.Deadlocks())
+	deadlocks, seenDeadlocks := historyconv.To[[]history.Deadlock](v.Deadlocks()), slices.Clone(m.Deadlocks())
 	for _, all := range [][]history.Deadlock{deadlocks, seenDeadlocks} {
 		for i := range all {
 			all[i].Links = history.VictimOf(all[i].Links)

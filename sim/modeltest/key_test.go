@@ -12,7 +12,7 @@ import (
 	"lockstep/engine"
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/model"
-	"lockstep/sim/neutral"
+	"lockstep/sim/historyconv"
 )
 
 // changeKeys changes some keys of one depth, or repeats such a command. It mostly expects the state after the last entry.
@@ -76,10 +76,10 @@ func dryRunAgrees(t *testing.T, where string, c *engine.ChangeKeys, e *engine.En
 	}
 	var want history.Result
 	if answer, needsLog := e.DryRun(c); !needsLog {
-		want = neutral.To[history.Result](answer)
+		want = historyconv.To[history.Result](answer)
 	}
 	want.Detail = ""
-	require.Equal(t, want, m.ReadKeys(new(neutral.To[history.Command](engine.Command(c)))), where)
+	require.Equal(t, want, m.ReadKeys(new(historyconv.To[history.Command](engine.Command(c)))), where)
 }
 
 // TestProp_ModelKnowsTheSameKeys applies logs in which keys, leases and sessions want the same locks.

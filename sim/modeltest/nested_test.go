@@ -11,7 +11,7 @@ import (
 	"lockstep/engine"
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/model"
-	"lockstep/sim/neutral"
+	"lockstep/sim/historyconv"
 )
 
 // A grant to an outer owner can complete a deadlock, which a later entry breaks. Other worlds hardly ever get there.
@@ -32,9 +32,9 @@ func TestProp_ModelBreaksTheSameDeadlocksOfNestedSessions(t *testing.T) {
 		for entry.Index = 1; entry.Index < 200; entry.Index++ {
 			out := e.Apply(entry)
 			_, changes := m.Apply(history.Entry{
-				Index: entry.Index, Term: 1, Time: time.Duration(entry.Time), Commands: neutral.To[[]history.Command](entry.Commands),
+				Index: entry.Index, Term: 1, Time: time.Duration(entry.Time), Commands: historyconv.To[[]history.Command](entry.Commands),
 			})
-			require.Equal(t, neutral.To[[]history.Change](out.Events), changes, "seed %d entry %d", seed, entry.Index)
+			require.Equal(t, historyconv.To[[]history.Change](out.Events), changes, "seed %d entry %d", seed, entry.Index)
 			for _, ev := range out.Events {
 				if ev.Reason == engine.EndDeadlock && ev.Command == 0 {
 					later++

@@ -9,10 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/engine"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/model"
-	"lockstep/sim/neutral"
+	"lockstep/sim/historyconv"
 )
 
 // principalOf returns the principal of a client. Where rights change, clients share principals.
@@ -34,24 +34,24 @@ func (w *world) setACL(r engine.Request) engine.Command {
 	}
 	names := []string{"*", "p*", "p0", "p1", "p2", "q"}
 	if !w.chance(12) {
-		c.List.Rules = append(c.List.Rules, rights.Rule{Principal: pick(w, "p*", "p0", "*"), Path: "/", Verbs: rights.Admin})
+		c.List.Rules = append(c.List.Rules, authz.Rule{Principal: pick(w, "p*", "p0", "*"), Path: "/", Verbs: authz.Admin})
 	}
 	if w.chance(2) { // a single operator, so that the others lack rights
-		c.List.Rules = []rights.Rule{{Principal: "p0", Path: "/", Verbs: rights.Admin}}
+		c.List.Rules = []authz.Rule{{Principal: "p0", Path: "/", Verbs: authz.Admin}}
 		if !w.chance(4) { // they may use locks, but take none away
-			c.List.Rules = append(c.List.Rules, rights.Rule{Principal: "*", Path: "/", Verbs: rights.Acquire})
+			c.List.Rules = append(c.List.Rules, authz.Rule{Principal: "*", Path: "/", Verbs: authz.Acquire})
 		}
 	}
 	for _, path := range append([]string{"/"}, w.paths...) {
 		for _, name := range names[1:] {
 			if path != "/" && w.chance(6) {
-				c.List.Rules = append(c.List.Rules, rights.Rule{Principal: name, Path: path, Verbs: rights.Verbs(1 + w.rng.IntN(31))})
+				c.List.Rules = append(c.List.Rules, authz.Rule{Principal: name, Path: path, Verbs: authz.Verbs(1 + w.rng.IntN(31))})
 			}
 		}
 	}
 	for _, name := range names {
 		if w.chance(8) {
-			c.List.Quotas = append(c.List.Quotas, rights.Quota{
+			c.List.Quotas = append(c.List.Quotas, authz.Quota{
 				Principal: name, Sessions: w.rng.Uint32N(3), Locks: w.rng.Uint32N(5), Waiters: w.rng.Uint32N(3), Requests: 9,
 				PriorityBelow: pick[uint32](w, 0, 0, 1, 3),
 			})
@@ -59,11 +59,11 @@ func (w *world) setACL(r engine.Request) engine.Command {
 	}
 	for _, namespace := range []string{"/", "/a", "/b"} {
 		if w.chance(8) {
-			c.List.Quotas = append(c.List.Quotas, rights.Quota{Namespace: namespace, Locks: 1 + w.rng.Uint32N(4)})
+			c.List.Quotas = append(c.List.Quotas, authz.Quota{Namespace: namespace, Locks: 1 + w.rng.Uint32N(4)})
 		}
 	}
 	if w.chance(10) {
-		c.List.Revoked = []rights.Revoked{{Principal: pick(w, "p0", "p1", "q"), Before: 1 + w.rng.Int64N(2)}}
+		c.List.Revoked = []authz.Revoked{{Principal: pick(w, "p0", "p1", "q"), Before: 1 + w.rng.Int64N(2)}}
 	}
 	c.List.Sort()
 	return c
@@ -72,25 +72,25 @@ func (w *world) setACL(r engine.Request) engine.Command {
 // oddACL returns a list with a mistake.
 func (w *world) oddACL(r engine.Request) engine.Command {
 	c := &engine.SetACL{Request: r, Version: w.acl, AllowLockout: true}
-	rule := rights.Rule{Principal: "p", Path: "/a", Verbs: rights.Read}
+	rule := authz.Rule{Principal: "p", Path: "/a", Verbs: authz.Read}
 	switch w.rng.IntN(8) {
 	case 0:
-		c.List.Rules = []rights.Rule{rule, rule}
+		c.List.Rules = []authz.Rule{rule, rule}
 	case 1:
 		// JSON has no other bytes than those of UTF-8.
-		c.List.Rules = []rights.Rule{{Principal: pick(w, "", "*p", "p"), Path: strings.ToValidUTF8(w.oddPath(), "//"), Verbs: rights.Read}}
+		c.List.Rules = []authz.Rule{{Principal: pick(w, "", "*p", "p"), Path: strings.ToValidUTF8(w.oddPath(), "//"), Verbs: authz.Read}}
 	case 2:
-		c.List.Rules = []rights.Rule{{Principal: "p", Path: "/a"}}
+		c.List.Rules = []authz.Rule{{Principal: "p", Path: "/a"}}
 	case 3:
-		c.List.Rules = []rights.Rule{rule, {Principal: "a", Path: "/a", Verbs: rights.Read}}
+		c.List.Rules = []authz.Rule{rule, {Principal: "a", Path: "/a", Verbs: authz.Read}}
 	case 4:
-		c.List.Quotas = []rights.Quota{{Principal: pick(w, "", "p", "*"), Namespace: pick(w, "", "/a", "/a/b"), Locks: w.rng.Uint32N(2)}}
+		c.List.Quotas = []authz.Quota{{Principal: pick(w, "", "p", "*"), Namespace: pick(w, "", "/a", "/a/b"), Locks: w.rng.Uint32N(2)}}
 	case 5:
-		c.List.Quotas = []rights.Quota{{Namespace: "/a", Locks: 1, Waiters: w.rng.Uint32N(2)}, {Principal: "p", Locks: 1}}
+		c.List.Quotas = []authz.Quota{{Namespace: "/a", Locks: 1, Waiters: w.rng.Uint32N(2)}, {Principal: "p", Locks: 1}}
 	case 6:
-		c.List.Revoked = []rights.Revoked{{Principal: pick(w, "node/n1", "p", ""), Serial: pick(w, "", "x", "af"), Before: w.rng.Int64N(2)}}
+		c.List.Revoked = []authz.Revoked{{Principal: pick(w, "node/n1", "p", ""), Serial: pick(w, "", "x", "af"), Before: w.rng.Int64N(2)}}
 	default:
-		c.List.Revoked = []rights.Revoked{{Principal: "p", Before: 1}, {Principal: "a", Before: 1}}
+		c.List.Revoked = []authz.Revoked{{Principal: "p", Before: 1}, {Principal: "a", Before: 1}}
 	}
 	return c
 }
@@ -104,11 +104,11 @@ func filteredViewsAgree(t *testing.T, where string, rng *rand.Rand, v *engine.Vi
 		prefix := []string{"/", "/a", "/a/b", "/b", "/c"}[rng.IntN(5)]
 		require.Equal(t, filtered.ReadsAnyBelow(prefix), same.ReadsAnyBelow(prefix), where)
 		rows, more := same.Locks(prefix, "", limit)
-		comparePage(t, where, neutral.To[[]history.Lock](collect(filtered.Locks(prefix, ""))), rows, limit, more)
+		comparePage(t, where, historyconv.To[[]history.Lock](collect(filtered.Locks(prefix, ""))), rows, limit, more)
 		waiters, more := same.Waiters(prefix, "", 0, limit)
-		comparePage(t, where, neutral.To[[]history.Waiter](collect(filtered.Waiters(prefix, "", 0))), waiters, limit, more)
+		comparePage(t, where, historyconv.To[[]history.Waiter](collect(filtered.Waiters(prefix, "", 0))), waiters, limit, more)
 		sessions, more := same.Sessions(0, limit)
-		comparePage(t, where, neutral.To[[]history.SessionInfo](collect(filtered.Sessions(0))), sessions, limit, more)
+		comparePage(t, where, historyconv.To[[]history.SessionInfo](collect(filtered.Sessions(0))), sessions, limit, more)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"lockstep/engine"
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/model"
-	"lockstep/sim/neutral"
+	"lockstep/sim/historyconv"
 )
 
 // federate makes the world that of cluster a, beside b and c.
@@ -109,7 +109,7 @@ func (w *world) copyValues(r engine.Request, table *routes.Table) engine.Command
 
 func routesAgree(t *testing.T, where string, e *engine.Engine, m *model.Service) {
 	t.Helper()
-	want := neutral.To[history.RouteTable](e.Routes())
+	want := historyconv.To[history.RouteTable](e.Routes())
 	if all, confirmed := m.Routes(); confirmed != want.Confirmed || !all.Equal(model.RoutesOf(want)) {
 		t.Fatalf("%s: the model does not have the table %+v", where, want)
 	}

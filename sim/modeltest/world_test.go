@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"lockstep/engine"
+	"lockstep/engine/authz"
 	"lockstep/engine/mode"
-	"lockstep/engine/rights"
 	"lockstep/linearizability/history"
 )
 
@@ -234,11 +234,11 @@ func (w *world) request(p *person) engine.Command {
 // hoard uses more of what is limited. Before, the first client becomes an operator.
 func (w *world) hoard(p *person, r engine.Request) engine.Command {
 	if w.acl == 0 {
-		return &engine.SetACL{Request: r, List: rights.List{Rules: []rights.Rule{
-			{Principal: "p0", Path: "/", Verbs: rights.Admin},
-			{Principal: "*", Path: "/a", Verbs: rights.Admin},
-			{Principal: "p1", Path: "/p1", Verbs: rights.Admin},
-			{Principal: "p2", Path: "/p2", Verbs: rights.Admin},
+		return &engine.SetACL{Request: r, List: authz.List{Rules: []authz.Rule{
+			{Principal: "p0", Path: "/", Verbs: authz.Admin},
+			{Principal: "*", Path: "/a", Verbs: authz.Admin},
+			{Principal: "p1", Path: "/p1", Verbs: authz.Admin},
+			{Principal: "p2", Path: "/p2", Verbs: authz.Admin},
 		}}}
 	}
 	path := fmt.Sprintf("/%s/%d", w.principalOf(p), w.rng.IntN(60))

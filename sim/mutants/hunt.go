@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"lockstep/chaos/plan"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/regression"
 	"lockstep/sim/swarm"
@@ -60,7 +60,7 @@ func Hunt(ctx context.Context, cfg Config, play swarm.Play, progress func(Result
 		if len(pending) == 0 || canceled != nil {
 			break
 		}
-		a.baseline = sync.OnceValues(func() (*judge.Judged, error) { return h.run(ctx, a, nil) })
+		a.baseline = sync.OnceValues(func() (*checker.Judged, error) { return h.run(ctx, a, nil) })
 		size := groupSize
 		if a.round > soloRound && len(pending) <= soloMutants {
 			size = 1
@@ -95,7 +95,7 @@ type attempt struct {
 	// round counts the seeds up to this attempt, starting at 1.
 	round int
 	// baseline runs the plan without mutants, at most once.
-	baseline func() (*judge.Judged, error)
+	baseline func() (*checker.Judged, error)
 }
 
 func (h *hunter) attempts() iter.Seq[attempt] {
@@ -138,7 +138,7 @@ func (h *hunter) try(ctx context.Context, a attempt, group []catalog.Mutant) err
 	if len(group) == 1 {
 		return h.confirm(a, group[0], j)
 	}
-	if j.Verdict == judge.Crash { // a crashed run is not checked, so one mutant would hide the others
+	if j.Verdict == checker.Crash { // a crashed run is not checked, so one mutant would hide the others
 		half := len(group) / 2
 		return errors.Join(h.try(ctx, a, group[:half]), h.try(ctx, a, group[half:]))
 	}
@@ -154,7 +154,7 @@ func (h *hunter) try(ctx context.Context, a attempt, group []catalog.Mutant) err
 }
 
 // confirm records a catch if j, a run with only m enabled, fails m's check because of m.
-func (h *hunter) confirm(a attempt, m catalog.Mutant, j *judge.Judged) error {
+func (h *hunter) confirm(a attempt, m catalog.Mutant, j *checker.Judged) error {
 	finding := violation(j, m.Check)
 	if finding == "" {
 		return nil
@@ -176,8 +176,8 @@ func (h *hunter) confirm(a attempt, m catalog.Mutant, j *judge.Judged) error {
 	return nil
 }
 
-func (h *hunter) run(ctx context.Context, a attempt, group []catalog.Mutant) (*judge.Judged, error) {
-	opts := judge.Options{AllowSmall: true, Timeout: h.cfg.Timeout}
+func (h *hunter) run(ctx context.Context, a attempt, group []catalog.Mutant) (*checker.Judged, error) {
+	opts := checker.Options{AllowSmall: true, Timeout: h.cfg.Timeout}
 	for _, m := range group {
 		opts.Mutants = append(opts.Mutants, m.Name)
 	}
@@ -185,7 +185,7 @@ func (h *hunter) run(ctx context.Context, a attempt, group []catalog.Mutant) (*j
 }
 
 // violation returns the first violation that the named rule or oracle found in a run, or "".
-func violation(j *judge.Judged, check string) string {
+func violation(j *checker.Judged, check string) string {
 	for _, f := range j.Findings {
 		if !f.Undecided && (f.Oracle == check || f.Rule == check) {
 			return f.String()

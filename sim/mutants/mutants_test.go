@@ -12,24 +12,24 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/linearizability/history"
-	"lockstep/sim/inside"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
+	"lockstep/sim/monitors"
 	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/regression"
 )
 
 // simulator is a fake that derives a run's findings from its schedule seed and its enabled mutants.
-type simulator func(schedule uint64, enabled []string) judge.Finding
+type simulator func(schedule uint64, enabled []string) checker.Finding
 
-func (s simulator) play(_ context.Context, p plan.Plan, opts judge.Options) (*judge.Judged, error) {
+func (s simulator) play(_ context.Context, p plan.Plan, opts checker.Options) (*checker.Judged, error) {
 	f := s(p.Seed, opts.Mutants)
 	switch f.Oracle {
 	case "":
-		return &judge.Judged{Verdict: judge.OK}, nil
-	case judge.Program:
-		return &judge.Judged{Verdict: judge.Crash, Findings: []judge.Finding{f}}, nil
+		return &checker.Judged{Verdict: checker.OK}, nil
+	case checker.Program:
+		return &checker.Judged{Verdict: checker.Crash, Findings: []checker.Finding{f}}, nil
 	}
-	return &judge.Judged{Verdict: judge.Safety, Findings: []judge.Finding{f}}, nil
+	return &checker.Judged{Verdict: checker.Safety, Findings: []checker.Finding{f}}, nil
 }
 
 func testConfig() Config {
@@ -40,12 +40,12 @@ func testConfig() Config {
 }
 
 func TestHuntAttributesFindings(t *testing.T) {
-	rule := judge.Finding{Oracle: history.OracleProtocolRules, Rule: "LogsMatch"}
-	otherRule := judge.Finding{Oracle: history.OracleProtocolRules, Rule: "BindsOnce"}
-	fencing := judge.Finding{Oracle: history.OracleFencing}
-	undecided := judge.Finding{Oracle: history.OracleFencing, Undecided: true}
-	crash := judge.Finding{Oracle: judge.Program}
-	type findings map[string]judge.Finding // by the concatenated names of the enabled mutants
+	rule := checker.Finding{Oracle: history.OracleProtocolRules, Rule: "LogsMatch"}
+	otherRule := checker.Finding{Oracle: history.OracleProtocolRules, Rule: "BindsOnce"}
+	fencing := checker.Finding{Oracle: history.OracleFencing}
+	undecided := checker.Finding{Oracle: history.OracleFencing, Undecided: true}
+	crash := checker.Finding{Oracle: checker.Program}
+	type findings map[string]checker.Finding // by the concatenated names of the enabled mutants
 	for name, c := range map[string]struct {
 		findings  findings
 		survivors []string
@@ -63,7 +63,7 @@ func TestHuntAttributesFindings(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg := testConfig()
 			cfg.Workers = 1
-			sim := simulator(func(_ uint64, enabled []string) judge.Finding { return c.findings[strings.Join(enabled, "")] })
+			sim := simulator(func(_ uint64, enabled []string) checker.Finding { return c.findings[strings.Join(enabled, "")] })
 			report, err := Hunt(t.Context(), cfg, sim.play, func(Result) {})
 			require.NoError(t, err)
 			assert.Equal(t, c.survivors, report.Survivors())
@@ -73,11 +73,11 @@ func TestHuntAttributesFindings(t *testing.T) {
 }
 
 func TestHuntSeparatesMutantsThatCancelOut(t *testing.T) {
-	sim := simulator(func(_ uint64, enabled []string) judge.Finding {
+	sim := simulator(func(_ uint64, enabled []string) checker.Finding {
 		if slices.Equal(enabled, []string{"b"}) {
-			return judge.Finding{Oracle: history.OracleFencing}
+			return checker.Finding{Oracle: history.OracleFencing}
 		}
-		return judge.Finding{}
+		return checker.Finding{}
 	})
 	cfg := testConfig()
 	cfg.Seeds = make([]uint64, soloRound+1)
@@ -87,11 +87,11 @@ func TestHuntSeparatesMutantsThatCancelOut(t *testing.T) {
 }
 
 func TestHuntReportsTheFailingRun(t *testing.T) {
-	sim := simulator(func(schedule uint64, enabled []string) judge.Finding {
+	sim := simulator(func(schedule uint64, enabled []string) checker.Finding {
 		if schedule == 3 && slices.Contains(enabled, "b") {
-			return judge.Finding{Oracle: history.OracleFencing}
+			return checker.Finding{Oracle: history.OracleFencing}
 		}
-		return judge.Finding{}
+		return checker.Finding{}
 	})
 	var out strings.Builder
 	report, err := Hunt(t.Context(), testConfig(), sim.play, func(r Result) { fmt.Fprintln(&out, r) })
@@ -106,5 +106,5 @@ func TestEachRuleAndOracleHasOneMutant(t *testing.T) {
 	for _, m := range catalog.All() {
 		checks = append(checks, m.Check)
 	}
-	assert.ElementsMatch(t, append(inside.Rules(), history.Oracles()...), checks)
+	assert.ElementsMatch(t, append(monitors.Rules(), history.Oracles()...), checks)
 }

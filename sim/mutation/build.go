@@ -50,7 +50,7 @@ func (b Build) Compile(ctx context.Context, progress io.Writer) ([]*Check, error
 	if err := overlay.Write(b.overlayFile()); err != nil {
 		return nil, err
 	}
-	world, err := b.compile(ctx, "sim/program", "probes,wazero")
+	world, err := b.compile(ctx, "sim/runner", "probes,wazero")
 	if err != nil {
 		return nil, err
 	}

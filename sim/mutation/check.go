@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lockstep/sim/checker"
 	"lockstep/sim/host"
-	"lockstep/sim/judge"
 	"lockstep/sim/swarm"
 )
 
@@ -66,14 +66,14 @@ func testCheck(program, root, pkg, name string) *Check {
 func seedCheck(program string, seed uint64) *Check {
 	run := func(ctx context.Context, change int, limit cost) (execution, error) {
 		w := &world{process: process{program: program, change: change, limit: limit}}
-		judged, err := judge.Play(ctx, w, swarm.Recipe{}.Draw(seed), judge.Options{})
+		judged, err := checker.Play(ctx, w, swarm.Recipe{}.Draw(seed), checker.Options{})
 		switch {
 		case err != nil:
 			return execution{}, err
 		case w.result.failure == hung:
-		case judged.Verdict == judge.Crash:
+		case judged.Verdict == checker.Crash:
 			w.result.failure = crashed
-		case judged.Verdict == judge.Vacuous:
+		case judged.Verdict == checker.Vacuous:
 			w.result.failure = "is vacuous"
 		case judged.Verdict.Proven():
 			w.result.failure = failed + " " + strings.Join(swarm.Oracles(judged.Findings), " ")
@@ -90,7 +90,7 @@ type world struct {
 	err    error
 }
 
-var _ judge.Machine = (*world)(nil)
+var _ checker.Machine = (*world)(nil)
 
 func (w *world) Run(ctx context.Context, r host.Run) (host.Outcome, error) {
 	env := []string{host.BubbleVariable + "=" + strings.Join(r.Args, " ")}

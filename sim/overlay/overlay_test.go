@@ -25,5 +25,5 @@ func TestRuntimeTableIsFoundOrSaidToBeMissing(t *testing.T) {
 
 func TestBoundsMatchTheCode(t *testing.T) {
 	require.NoError(t, New().WeaveBounds("../..", t.TempDir()))
-	require.ErrorContains(t, New().WeaveBounds(t.TempDir(), t.TempDir()), "adapt chaos/bounds")
+	require.ErrorContains(t, New().WeaveBounds(t.TempDir(), t.TempDir()), "adapt chaos/limits")
 }

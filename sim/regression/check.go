@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 	"lockstep/sim/swarm"
 )
 
@@ -30,23 +30,23 @@ type Result struct {
 func (p Plan) HasClaims() bool { return len(p.Marks) > 0 }
 
 // Check runs the plan once. The verdict must be OK.
-func (p Plan) Check(ctx context.Context, play swarm.Play, opts judge.Options) (Result, error) {
+func (p Plan) Check(ctx context.Context, play swarm.Play, opts checker.Options) (Result, error) {
 	opts.AllowSmall = true
 	j, err := play(ctx, p.Plan, opts)
-	if err != nil || j.Verdict == judge.OK {
+	if err != nil || j.Verdict == checker.OK {
 		return Result{Attempts: 1}, err
 	}
 	return Result{Attempts: 1, Problems: []string{p.failure(j)}}, nil
 }
 
-func (p Plan) failure(j *judge.Judged) string {
+func (p Plan) failure(j *checker.Judged) string {
 	run := strings.TrimSpace(swarm.Describe(swarm.RunOf(p.Plan.Seed, j), ""))
 	return fmt.Sprintf("the verdict is %v instead of ok with --schedule %d\n%s", j.Verdict, p.Plan.Seed, run)
 }
 
 // CheckClaims runs the plan with one schedule seed after the other, until each claim has held often enough or the budget is spent.
 // A failing run has found a bug, and ends the check.
-func (p Plan) CheckClaims(ctx context.Context, play swarm.Play, opts judge.Options, budget Budget) (Result, error) {
+func (p Plan) CheckClaims(ctx context.Context, play swarm.Play, opts checker.Options, budget Budget) (Result, error) {
 	opts.AllowSmall = true
 	var r Result
 	reached := map[string]int{} // runs by coverage mark
@@ -57,7 +57,7 @@ func (p Plan) CheckClaims(ctx context.Context, play swarm.Play, opts judge.Optio
 		if err != nil {
 			return r, err
 		}
-		if j.Verdict != judge.OK {
+		if j.Verdict != checker.OK {
 			r.Problems = []string{p.failure(j)}
 			return r, nil
 		}

@@ -11,7 +11,7 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/internal/probe"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 )
 
 const body = "plan 2\nseed 7\n"
@@ -27,10 +27,10 @@ func TestParse(t *testing.T) {
 }
 
 // fakePlay reaches the marks "a" and "b" in schedules 2 and 5, and fails in schedule 6.
-func fakePlay(_ context.Context, p plan.Plan, _ judge.Options) (*judge.Judged, error) {
-	j := &judge.Judged{Verdict: judge.OK}
+func fakePlay(_ context.Context, p plan.Plan, _ checker.Options) (*checker.Judged, error) {
+	j := &checker.Judged{Verdict: checker.OK}
 	if p.Seed == 6 {
-		j.Verdict = judge.Safety
+		j.Verdict = checker.Safety
 	}
 	// A guest reports all marks, including those that it has not reached.
 	j.Result.Marks = []probe.Count{{Mark: "never"}, {Mark: map[uint64]string{2: "a", 5: "b"}[p.Seed], Times: 1}}
@@ -51,7 +51,7 @@ func TestClaimsGetABudget(t *testing.T) {
 		"a bug is not retried":    {reaches("never"), DefaultBudget(), 6, []string{"safety instead of ok with --schedule 6"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r, err := c.plan.CheckClaims(t.Context(), fakePlay, judge.Options{}, c.budget)
+			r, err := c.plan.CheckClaims(t.Context(), fakePlay, checker.Options{}, c.budget)
 			require.NoError(t, err)
 			assert.Equal(t, c.attempts, r.Attempts)
 			require.Len(t, r.Problems, len(c.problems))
@@ -65,7 +65,7 @@ func TestClaimsGetABudget(t *testing.T) {
 func TestCheckIgnoresClaims(t *testing.T) {
 	for seed, problems := range map[uint64]int{3: 0, 6: 1} {
 		p := Plan{Plan: plan.Plan{Seed: seed}, Marks: []string{"never"}}
-		r, err := p.Check(t.Context(), fakePlay, judge.Options{})
+		r, err := p.Check(t.Context(), fakePlay, checker.Options{})
 		require.NoError(t, err)
 		assert.Len(t, r.Problems, problems)
 	}

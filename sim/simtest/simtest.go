@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/chaos/plan"
+	"lockstep/sim/checker"
 	"lockstep/sim/host"
-	"lockstep/sim/judge"
 	"lockstep/sim/overlay"
 )
 
@@ -67,10 +67,10 @@ func Guest(t testing.TB) string {
 }
 
 // Play plays a plan on the shared host.
-func Play(t testing.TB) func(context.Context, plan.Plan, judge.Options) (*judge.Judged, error) {
+func Play(t testing.TB) func(context.Context, plan.Plan, checker.Options) (*checker.Judged, error) {
 	t.Helper()
 	h := Host(t)
-	return func(ctx context.Context, p plan.Plan, opts judge.Options) (*judge.Judged, error) {
-		return judge.Play(ctx, h, p, opts)
+	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Judged, error) {
+		return checker.Play(ctx, h, p, opts)
 	}
 }

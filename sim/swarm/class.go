@@ -8,14 +8,14 @@ import (
 	"unicode"
 
 	"lockstep/chaos/plan"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 )
 
 // Class identifies failures that probably have the same cause. It consists of the verdict and
 // either the first oracle with a finding or the beginning of a crash message.
 type Class struct {
-	Verdict judge.Verdict `json:"verdict"`
-	Oracle  string        `json:"oracle"`
+	Verdict checker.Verdict `json:"verdict"`
+	Oracle  string          `json:"oracle"`
 	// Words are the first words of a crash message, without numbers.
 	Words string `json:"words,omitempty"`
 }
@@ -29,13 +29,13 @@ func (c Class) String() string {
 }
 
 // ClassOf returns the class of a failure.
-func ClassOf(verdict judge.Verdict, finds []judge.Finding) Class {
+func ClassOf(verdict checker.Verdict, finds []checker.Finding) Class {
 	c := Class{Verdict: verdict}
 	if len(finds) == 0 {
 		return c
 	}
 	c.Oracle = finds[0].Oracle
-	if verdict == judge.Crash {
+	if verdict == checker.Crash {
 		c.Words = words(finds[0].Says)
 	}
 	return c
@@ -54,22 +54,22 @@ func words(text string) string {
 }
 
 // has reports whether a run failed with this class.
-func (c Class) has(j *judge.Judged) bool {
+func (c Class) has(j *checker.Judged) bool {
 	if j.Verdict != c.Verdict {
 		return false
 	}
-	if c.Verdict == judge.Crash {
+	if c.Verdict == checker.Crash {
 		return !j.Stopped && ClassOf(j.Verdict, j.Findings).Words == c.Words
 	}
-	return c.Oracle == "" || slices.ContainsFunc(j.Findings, func(f judge.Finding) bool { return f.Oracle == c.Oracle })
+	return c.Oracle == "" || slices.ContainsFunc(j.Findings, func(f checker.Finding) bool { return f.Oracle == c.Oracle })
 }
 
 // Shrink reduces a failing plan as far as it still fails with the same class.
-func Shrink(ctx context.Context, play Play, p plan.Plan, class Class, opts judge.Options, budget plan.Budget) plan.Plan {
+func Shrink(ctx context.Context, play Play, p plan.Plan, class Class, opts checker.Options, budget plan.Budget) plan.Plan {
 	opts.AllowSmall = true
 	opts.Log, opts.History = nil, nil
 	return plan.Shrink(ctx, p, func(ctx context.Context, p plan.Plan) bool {
-		if class.Verdict == judge.Nondeterminism {
+		if class.Verdict == checker.Nondeterminism {
 			j, _, err := playTwice(ctx, play, p, opts, true)
 			return err == nil && class.has(j)
 		}

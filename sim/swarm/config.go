@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/chaos/plan"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 )
 
 // Config says which runs a swarm plays, and how.
@@ -61,8 +61,8 @@ func DefaultConfig(cores int) Config {
 }
 
 // Options returns the options with which each run is played and judged.
-func (c Config) Options() judge.Options {
-	return judge.Options{Mutants: c.Mutants, Silent: c.Silent, Steps: c.Steps, Timeout: c.Timeout}
+func (c Config) Options() checker.Options {
+	return checker.Options{Mutants: c.Mutants, Silent: c.Silent, Steps: c.Steps, Timeout: c.Timeout}
 }
 
 // ErrConfig is wrapped by the errors of Config.Validate.
@@ -84,9 +84,9 @@ func (c Config) Validate() error {
 	return errors.Join(problems...)
 }
 
-// Play plays a plan once and judges it, as judge.Play does on a host. It may be called
+// Play plays a plan once and judges it, as checker.Play does on a host. It may be called
 // concurrently.
-type Play func(ctx context.Context, p plan.Plan, opts judge.Options) (*judge.Judged, error)
+type Play func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Judged, error)
 
 // Deps are the dependencies of a swarm. Play and Now are required.
 type Deps struct {
@@ -100,6 +100,6 @@ type Deps struct {
 	Out io.Writer
 	// Page draws a run as an HTML page, and Summary returns its last relevant events. Both may be
 	// nil.
-	Page    func(w io.Writer, j *judge.Judged) error
-	Summary func(j *judge.Judged) []string
+	Page    func(w io.Writer, j *checker.Judged) error
+	Summary func(j *checker.Judged) []string
 }

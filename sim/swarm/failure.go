@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lockstep/chaos/plan"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 )
 
 // Failure is a failing run after its investigation.
@@ -53,7 +53,7 @@ type Case struct {
 	Class  Class
 	Replay string
 	// Options are the ones with which the plan fails.
-	Options judge.Options
+	Options checker.Options
 }
 
 // investigate investigates the first failures of each class.
@@ -190,7 +190,7 @@ func (f Failure) String() string {
 func (f Failure) shrunk() bool { return f.Left < f.Decisions }
 
 // write writes the files of a failure.
-func (f Failure) write(deps Deps, drawn, small plan.Plan, history []byte, j *judge.Judged) error {
+func (f Failure) write(deps Deps, drawn, small plan.Plan, history []byte, j *checker.Judged) error {
 	head := fmt.Sprintf("# %v\n# %s\n", f.Class, f.Replay)
 	files := map[string][]byte{
 		DrawnFile: []byte(head + drawn.String()), HistoryFile: history, SummaryFile: []byte(strings.Join(f.Summary, "\n") + "\n"),

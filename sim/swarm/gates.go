@@ -7,7 +7,7 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/linearizability/history"
-	"lockstep/sim/inside"
+	"lockstep/sim/monitors"
 )
 
 // The minimum numbers of runs for which missing coverage counts as a failure. A kind of fault is
@@ -103,7 +103,7 @@ func (r *Report) Unreached() []string {
 
 // idleRules returns the rules whose monitors had nothing to check.
 func (r *Report) idleRules() []string {
-	return slices.DeleteFunc(inside.Rules(), func(rule string) bool { return r.Rules[rule] > 0 })
+	return slices.DeleteFunc(monitors.Rules(), func(rule string) bool { return r.Rules[rule] > 0 })
 }
 
 // idleOracles returns the oracles that compared nothing although they were not switched off.

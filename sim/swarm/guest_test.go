@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/chaos/plan"
+	"lockstep/sim/checker"
 	"lockstep/sim/host"
-	"lockstep/sim/judge"
-	"lockstep/sim/program"
+	"lockstep/sim/runner"
 	"lockstep/sim/simtest"
 )
 
@@ -44,18 +44,18 @@ func TestSeedIsOneExecution(t *testing.T) {
 // With all clocks at the limits of the allowed rates, no two clients hold incompatible valid grants
 // at the same time. At twice the limit some do, and every write at such a moment is refused.
 func TestClocksAtTheBoundAndBeyond(t *testing.T) {
-	count := func(scene plan.Scene, seed uint64) judge.Counts {
+	count := func(scene plan.Scene, seed uint64) checker.Counts {
 		recipe := Recipe{Limits: plan.Limits{Scene: scene, Duration: 22 * time.Second}}
-		j, _, err := PlayOne(t.Context(), simtest.Play(t), seed, recipe.Draw(seed), judge.Options{}, false)
+		j, _, err := PlayOne(t.Context(), simtest.Play(t), seed, recipe.Draw(seed), checker.Options{}, false)
 		require.NoError(t, err)
-		require.Equal(t, judge.OK, j.Verdict, "%v", j.Findings)
+		require.Equal(t, checker.OK, j.Verdict, "%v", j.Findings)
 		require.Greater(t, j.Counts.Grants, 200)
 		return j.Counts
 	}
 	at := count(plan.SceneRatesAtBound, 1)
 	assert.Zero(t, at.Overlaps)
 	assert.Zero(t, at.Stale)
-	var beyond judge.Counts
+	var beyond checker.Counts
 	for seed := uint64(1); seed <= 16 && (beyond.Overlaps == 0 || beyond.Stale == 0); seed++ {
 		beyond.Add(count(plan.SceneRatesBeyond, seed))
 	}
@@ -72,7 +72,7 @@ func TestEndlessRunEnds(t *testing.T) {
 	})
 	require.NoError(t, err)
 	assert.InDelta(t, 5, o.Virtual.Seconds(), 1)
-	_, says, found := strings.Cut(printed.String(), "\n"+program.ResultWord+" ")
+	_, says, found := strings.Cut(printed.String(), "\n"+runner.ResultWord+" ")
 	require.True(t, found)
 	assert.Contains(t, says, "the run did not finish: still running after 5s of virtual time")
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"lockstep/internal/testenv"
-	"lockstep/sim/inside"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
+	"lockstep/sim/monitors"
 )
 
 func TestBalancedSwarmMeetsMorePairs(t *testing.T) {
@@ -27,7 +27,7 @@ func TestBalancedSwarmMeetsMorePairs(t *testing.T) {
 }
 
 func TestFaultThatDidNotFireMeetsNoFeature(t *testing.T) {
-	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 5)}, newWorld(func(j *judge.Judged, _ int) {
+	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 5)}, newWorld(func(j *checker.Judged, _ int) {
 		for i := range j.Result.World.Faults {
 			j.Result.World.Faults[i].Fired = 0
 		}
@@ -37,8 +37,8 @@ func TestFaultThatDidNotFireMeetsNoFeature(t *testing.T) {
 }
 
 func TestRuleThatNeverAppliedFailsTheSwarm(t *testing.T) {
-	idle := inside.Rules()[0]
-	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 2), Coverage: true}, newWorld(func(j *judge.Judged, _ int) {
+	idle := monitors.Rules()[0]
+	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 2), Coverage: true}, newWorld(func(j *checker.Judged, _ int) {
 		delete(j.Result.Inside.Rules, idle)
 	}))
 	assert.Contains(t, r.Lacks, "these rules never applied in 2 runs: "+idle)

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 )
 
 // findingsShown bounds the findings that are printed for a run. The report has all of them.
@@ -16,7 +16,7 @@ const progressInterval = time.Minute
 
 // printProgress prints the result of a run. The caller holds mu.
 func (s *swarm) printProgress(run Run) {
-	if s.cfg.Brief && run.Verdict == judge.OK {
+	if s.cfg.Brief && run.Verdict == checker.OK {
 		if now := s.deps.Now(); now.Sub(s.lastProgress) >= progressInterval {
 			s.lastProgress = now
 			fmt.Fprintf(s.deps.Out, "%6s  %s runs, %s operations, %d failed\n",
@@ -34,7 +34,7 @@ func (s *swarm) printProgress(run Run) {
 // Describe describes a run on one line. If the run failed, the first findings and the command that
 // replays it follow.
 func Describe(run Run, replay string) string {
-	if run.Verdict == judge.OK {
+	if run.Verdict == checker.OK {
 		return inOneLine(run) + "\n"
 	}
 	text := inOneLine(run) + "\n" + formatFindings(run.Findings)
@@ -54,7 +54,7 @@ func inOneLine(run Run) string {
 }
 
 // formatFindings returns the first findings, one a line.
-func formatFindings(finds []judge.Finding) string {
+func formatFindings(finds []checker.Finding) string {
 	var b strings.Builder
 	for i, f := range finds {
 		if i == findingsShown {

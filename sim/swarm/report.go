@@ -10,7 +10,7 @@ import (
 	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
 	"lockstep/internal/probe"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 )
 
 // Report is the result of a swarm.
@@ -24,7 +24,7 @@ type Report struct {
 	// Twice is the number of runs that were played a second time.
 	Twice int `json:"twice"`
 
-	Counts judge.Counts `json:"counts"`
+	Counts checker.Counts `json:"counts"`
 	// Virtual and Wall are sums over all runs. Elapsed is the duration of the swarm.
 	Virtual time.Duration `json:"virtual_ns"`
 	Wall    time.Duration `json:"wall_ns"`
@@ -103,7 +103,7 @@ func newReport(cfg Config) *Report {
 }
 
 // add adds a run to the counts. i is the position of its seed.
-func (r *Report) add(i int, run Run, j *judge.Judged, cfg Config) {
+func (r *Report) add(i int, run Run, j *checker.Judged, cfg Config) {
 	run.index = i
 	r.Runs = append(r.Runs, run)
 	if run.Twice {
@@ -139,7 +139,7 @@ func (r *Report) add(i int, run Run, j *judge.Judged, cfg Config) {
 	}
 }
 
-func (r *Report) addKinds(j *judge.Judged, cfg Config) {
+func (r *Report) addKinds(j *checker.Judged, cfg Config) {
 	for _, k := range fault.Kinds() {
 		if cfg.couldDraw(k, j.Plan) {
 			tallyOf(r.kinds, k.Name, KindTally{Kind: k.Name}).Possible++
@@ -203,7 +203,7 @@ func (r *Report) finish(cfg Config, interrupted bool) {
 
 // Failed returns the runs that failed.
 func (r *Report) Failed() []Run {
-	return slices.DeleteFunc(slices.Clone(r.Runs), func(run Run) bool { return run.Verdict == judge.OK })
+	return slices.DeleteFunc(slices.Clone(r.Runs), func(run Run) bool { return run.Verdict == checker.OK })
 }
 
 // Worst returns the run that represents the swarm: the first one with the worst verdict, or the
@@ -213,11 +213,11 @@ func (r *Report) Worst() (Run, bool) {
 		return Run{}, false
 	}
 	if failed := r.Failed(); len(failed) > 0 {
-		return slices.MinFunc(failed, func(a, b Run) int { return judge.Compare(a.Verdict, b.Verdict) }), true
+		return slices.MinFunc(failed, func(a, b Run) int { return checker.Compare(a.Verdict, b.Verdict) }), true
 	}
 	last := r.Runs[len(r.Runs)-1]
 	if len(r.Lacks) > 0 {
-		last.Verdict = judge.Vacuous
+		last.Verdict = checker.Vacuous
 	}
 	return last, true
 }

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"lockstep/chaos/plan"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 )
 
 const (
@@ -89,7 +89,7 @@ func (s *swarm) firstToFail(ctx context.Context, play Play, p plan.Plan, class C
 // retrying returns a Play that plays a plan up to limit times, until it fails with class. It keeps
 // only the last run's history.
 func retrying(play Play, class Class, limit int) Play {
-	return func(ctx context.Context, p plan.Plan, opts judge.Options) (*judge.Judged, error) {
+	return func(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Judged, error) {
 		keep := cmp.Or(opts.History, io.Discard)
 		for n := 1; ; n++ {
 			var history bytes.Buffer

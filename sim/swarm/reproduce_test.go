@@ -13,7 +13,7 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/linearizability/history"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 )
 
 func crashes(p plan.Plan) bool {
@@ -38,19 +38,19 @@ func hunted(t *testing.T, fast, exact *world) (*Report, string, string) {
 }
 
 // once makes only the first run fail, as if by chance.
-func once(j *judge.Judged, play int) {
+func once(j *checker.Judged, play int) {
 	j.Digest = [32]byte{}
 	if play == 1 && crashes(j.Plan) {
-		fails(j, judge.Safety, history.OracleReferenceModel, "the log says otherwise")
+		fails(j, checker.Safety, history.OracleReferenceModel, "the log says otherwise")
 	}
 }
 
 // A failure that does not recur in the fast world is found in the exact one with another seed. The
 // resulting plan can be kept as a regression plan without changes.
 func TestFailureIsReproducedExactly(t *testing.T) {
-	exact := newWorld(func(j *judge.Judged, _ int) {
+	exact := newWorld(func(j *checker.Judged, _ int) {
 		if crashes(j.Plan) && j.Plan.Seed%4 == 3 {
-			fails(j, judge.Safety, history.OracleReferenceModel, "the log says otherwise")
+			fails(j, checker.Safety, history.OracleReferenceModel, "the log says otherwise")
 		}
 	})
 	r, dir, out := hunted(t, newWorld(once), exact)
@@ -75,10 +75,10 @@ func TestFailureIsReproducedExactly(t *testing.T) {
 
 // A failure that recurs only in some runs is shrunk by playing each plan several times.
 func TestFailureIsReproducedWithRetries(t *testing.T) {
-	fast := newWorld(func(j *judge.Judged, play int) {
+	fast := newWorld(func(j *checker.Judged, play int) {
 		j.Digest = [32]byte{}
 		if play%3 == 1 && crashes(j.Plan) {
-			fails(j, judge.Safety, history.OracleReferenceModel, "the log says otherwise")
+			fails(j, checker.Safety, history.OracleReferenceModel, "the log says otherwise")
 		}
 	})
 	r, _, out := hunted(t, fast, newWorld(nil))

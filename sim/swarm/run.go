@@ -6,16 +6,16 @@ import (
 	"fmt"
 	"time"
 
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 )
 
 // Run is the result of one seed.
 type Run struct {
-	Seed     uint64          `json:"seed"`
-	Digest   Digest          `json:"digest"`
-	Verdict  judge.Verdict   `json:"verdict"`
-	Findings []judge.Finding `json:"findings,omitempty"`
-	Counts   judge.Counts    `json:"counts"`
+	Seed     uint64            `json:"seed"`
+	Digest   Digest            `json:"digest"`
+	Verdict  checker.Verdict   `json:"verdict"`
+	Findings []checker.Finding `json:"findings,omitempty"`
+	Counts   checker.Counts    `json:"counts"`
 	// Virtual is the virtual time that passed in the run, Wall the real time that it took.
 	Virtual time.Duration `json:"virtual_ns"`
 	Wall    time.Duration `json:"wall_ns"`
@@ -54,7 +54,7 @@ func (r Run) Line() string {
 }
 
 // RunOf summarizes a judged run.
-func RunOf(seed uint64, j *judge.Judged) Run {
+func RunOf(seed uint64, j *checker.Judged) Run {
 	return Run{
 		Seed: seed, Digest: j.Digest, Verdict: j.Verdict, Findings: j.Findings, Counts: j.Counts,
 		Virtual: j.Result.World.Virtual, Wall: j.Wall,
@@ -63,7 +63,7 @@ func RunOf(seed uint64, j *judge.Judged) Run {
 
 // differ describes how two runs of the same plan differ, or returns "" if they are equal. Runs that
 // exceeded their time limit or have no digest cannot be compared.
-func differ(a, b *judge.Judged) string {
+func differ(a, b *checker.Judged) string {
 	if a.Stopped || b.Stopped || a.Digest == (Digest{}) || a.Digest == b.Digest && a.Verdict == b.Verdict {
 		return ""
 	}

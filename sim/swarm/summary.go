@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"lockstep/linearizability/history"
-	"lockstep/sim/inside"
+	"lockstep/sim/monitors"
 )
 
 // WriteSummary writes a few lines for readers who do not know the simulator: what ran, what was
@@ -26,7 +26,7 @@ func (r *Report) WriteSummary(w io.Writer) error {
 	fmt.Fprintf(&b, "  Faults    %s injected, such as crashes, partitions and clock jumps\n", number(c.Faults))
 	fmt.Fprintf(&b, "  Checked   %s\n", r.checked())
 	fmt.Fprintf(&b, "  Coverage  %d of %d protocol rules, %d of %d rare code paths\n",
-		len(r.Rules), len(inside.Rules()), len(r.Marks)-len(r.Unreached()), len(r.Marks))
+		len(r.Rules), len(monitors.Rules()), len(r.Marks)-len(r.Unreached()), len(r.Marks))
 	if worst.Digest == (Digest{}) {
 		b.WriteString("  Replay    These runs were native. Only WebAssembly runs replay exactly.\n\n")
 	} else {

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"lockstep/chaos/plan"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
 )
 
 // swarm plays the seeds of one Config, once.
@@ -125,7 +125,7 @@ func (s *swarm) seed(ctx context.Context, i int, seed uint64) error {
 }
 
 // saveFailure saves a failed run that may never fail again, without shrinking it.
-func (s *swarm) saveFailure(run Run, p plan.Plan, history []byte, j *judge.Judged) (err error) {
+func (s *swarm) saveFailure(run Run, p plan.Plan, history []byte, j *checker.Judged) (err error) {
 	n := len(p.Decisions())
 	f := Failure{Seed: run.Seed, Class: ClassOf(run.Verdict, run.Findings), Replay: s.cfg.Command(run.Seed), Decisions: n, Left: n}
 	if s.deps.Summary != nil {
@@ -141,7 +141,7 @@ func (s *swarm) saveFailure(run Run, p plan.Plan, history []byte, j *judge.Judge
 
 // PlayOne plays the plan of a seed. It plays the plan a second time if the run failed or if twice
 // is set.
-func PlayOne(ctx context.Context, play Play, seed uint64, p plan.Plan, opts judge.Options, twice bool) (*judge.Judged, Run, error) {
+func PlayOne(ctx context.Context, play Play, seed uint64, p plan.Plan, opts checker.Options, twice bool) (*checker.Judged, Run, error) {
 	j, again, err := playTwice(ctx, play, p, opts, twice)
 	if err != nil {
 		return nil, Run{}, fmt.Errorf("swarm: seed %d: %w", seed, err)
@@ -154,12 +154,12 @@ func PlayOne(ctx context.Context, play Play, seed uint64, p plan.Plan, opts judg
 // playTwice plays a plan, and a second time if always is set or the first run failed. A run without
 // a digest cannot be repeated exactly and is played once. playTwice also reports whether there was
 // a second run. If the two differ, that difference decides the verdict.
-func playTwice(ctx context.Context, play Play, p plan.Plan, opts judge.Options, always bool) (*judge.Judged, bool, error) {
+func playTwice(ctx context.Context, play Play, p plan.Plan, opts checker.Options, always bool) (*checker.Judged, bool, error) {
 	j, err := play(ctx, p, opts)
 	if err != nil {
 		return nil, false, err
 	}
-	if j.Stopped || j.Digest == (Digest{}) || !always && j.Verdict == judge.OK {
+	if j.Stopped || j.Digest == (Digest{}) || !always && j.Verdict == checker.OK {
 		return j, false, nil
 	}
 	opts.History, opts.Log = nil, nil
@@ -168,8 +168,8 @@ func playTwice(ctx context.Context, play Play, p plan.Plan, opts judge.Options, 
 		return nil, false, err
 	}
 	if says := differ(j, again); says != "" {
-		j.Verdict = judge.Nondeterminism
-		j.Findings = append([]judge.Finding{{Oracle: judge.Program, Says: says}}, j.Findings...)
+		j.Verdict = checker.Nondeterminism
+		j.Findings = append([]checker.Finding{{Oracle: checker.Program, Says: says}}, j.Findings...)
 	}
 	return j, true, nil
 }

@@ -26,8 +26,8 @@ import (
 	"lockstep/internal/testenv"
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/oracle"
-	"lockstep/sim/inside"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
+	"lockstep/sim/monitors"
 )
 
 // world is a fake simulated world. The result of a plan depends on the plan alone, and playing
@@ -36,14 +36,14 @@ type world struct {
 	mu    sync.Mutex
 	plays map[string]int
 	// comes changes the result of a run. play counts the runs of the plan from 1.
-	comes func(j *judge.Judged, play int)
+	comes func(j *checker.Judged, play int)
 }
 
-func newWorld(comes func(j *judge.Judged, play int)) *world {
+func newWorld(comes func(j *checker.Judged, play int)) *world {
 	return &world{plays: map[string]int{}, comes: comes}
 }
 
-func (w *world) play(ctx context.Context, p plan.Plan, opts judge.Options) (*judge.Judged, error) {
+func (w *world) play(ctx context.Context, p plan.Plan, opts checker.Options) (*checker.Judged, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -52,9 +52,9 @@ func (w *world) play(ctx context.Context, p plan.Plan, opts judge.Options) (*jud
 	w.plays[text]++
 	n := w.plays[text]
 	w.mu.Unlock()
-	j := &judge.Judged{
-		Plan: p, Verdict: judge.OK, Digest: sha256.Sum256([]byte(text)), History: new(history.Log), Wall: time.Second,
-		Counts:  judge.Counts{Operations: 100, Grants: 50, Expiries: 1, Waits: 20, Leaderships: 2, Acts: 50},
+	j := &checker.Judged{
+		Plan: p, Verdict: checker.OK, Digest: sha256.Sum256([]byte(text)), History: new(history.Log), Wall: time.Second,
+		Counts:  checker.Counts{Operations: 100, Grants: 50, Expiries: 1, Waits: 20, Leaderships: 2, Acts: 50},
 		Oracles: map[string]oracle.Judgement{},
 	}
 	j.Result.World.Virtual = time.Minute
@@ -66,7 +66,7 @@ func (w *world) play(ctx context.Context, p plan.Plan, opts judge.Options) (*jud
 		j.Result.Marks = append(j.Result.Marks, probe.Count{Mark: m.String(), Times: 3})
 	}
 	j.Result.Inside.Rules = map[string]uint64{}
-	for _, rule := range inside.Rules() {
+	for _, rule := range monitors.Rules() {
 		j.Result.Inside.Rules[rule] = 2
 	}
 	for _, f := range p.Faults {
@@ -83,9 +83,9 @@ func (w *world) play(ctx context.Context, p plan.Plan, opts judge.Options) (*jud
 	return j, nil
 }
 
-func fails(j *judge.Judged, verdict judge.Verdict, oracle, says string) {
+func fails(j *checker.Judged, verdict checker.Verdict, oracle, says string) {
 	j.Verdict = verdict
-	j.Findings = append(j.Findings, judge.Finding{Oracle: oracle, Says: says})
+	j.Findings = append(j.Findings, checker.Finding{Oracle: oracle, Says: says})
 }
 
 func runSwarm(t *testing.T, cfg Config, w *world) (*Report, string) {
@@ -94,8 +94,8 @@ func runSwarm(t *testing.T, cfg Config, w *world) (*Report, string) {
 	cfg.Workers = max(cfg.Workers, 2)
 	r, err := PlayAll(t.Context(), cfg, Deps{
 		Play: w.play, Now: clockwork.NewRealClock().Now, Out: &out,
-		Page:    func(w io.Writer, _ *judge.Judged) error { _, err := io.WriteString(w, "<html>"); return err },
-		Summary: func(*judge.Judged) []string { return []string{"Once upon a time."} },
+		Page:    func(w io.Writer, _ *checker.Judged) error { _, err := io.WriteString(w, "<html>"); return err },
+		Summary: func(*checker.Judged) []string { return []string{"Once upon a time."} },
 	})
 	require.NoError(t, err)
 	return r, out.String()
@@ -144,13 +144,13 @@ func TestHistoriesAreKept(t *testing.T) {
 }
 
 func TestDifferentSecondRunIsAFailure(t *testing.T) {
-	w := newWorld(func(j *judge.Judged, play int) {
+	w := newWorld(func(j *checker.Judged, play int) {
 		j.History.Lines = []history.Line{{Seq: 1, Event: history.Role{Node: "n1", Term: uint64(play)}}}
 		j.Digest[0] = byte(play)
 	})
 	r, out := runSwarm(t, Config{Seeds: SeedsFrom(1, 3), RepeatEvery: 1}, w)
 	worst, _ := r.Worst()
-	assert.Equal(t, judge.Nondeterminism, worst.Verdict)
+	assert.Equal(t, checker.Nondeterminism, worst.Verdict)
 	assert.Len(t, r.Failed(), 3)
 	assert.Contains(t, out, "event 1 was")
 	assert.Contains(t, out, "make sim SEED=1")
@@ -158,28 +158,28 @@ func TestDifferentSecondRunIsAFailure(t *testing.T) {
 
 // The digest of a run that exceeded its time limit means nothing.
 func TestStoppedRunsAreNotCompared(t *testing.T) {
-	w := newWorld(func(j *judge.Judged, play int) {
+	w := newWorld(func(j *checker.Judged, play int) {
 		j.Digest[0], j.Stopped = byte(play), true
-		fails(j, judge.Crash, judge.Program, "took too long")
+		fails(j, checker.Crash, checker.Program, "took too long")
 	})
 	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 1), RepeatEvery: 1}, w)
 	worst, _ := r.Worst()
-	assert.Equal(t, judge.Crash, worst.Verdict)
+	assert.Equal(t, checker.Crash, worst.Verdict)
 }
 
 func TestWorstRunSpeaksForTheSwarm(t *testing.T) {
-	w := newWorld(func(j *judge.Judged, _ int) {
+	w := newWorld(func(j *checker.Judged, _ int) {
 		switch {
 		case j.Plan.String() == (Recipe{}).Draw(3).String():
-			fails(j, judge.Liveness, history.OracleLiveness, "nothing happened")
+			fails(j, checker.Liveness, history.OracleLiveness, "nothing happened")
 		case j.Plan.String() == (Recipe{}).Draw(5).String():
-			fails(j, judge.Safety, history.OracleFencing, "two have token 7")
+			fails(j, checker.Safety, history.OracleFencing, "two have token 7")
 		}
 	})
 	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 6)}, w)
 	worst, _ := r.Worst()
 	assert.Equal(t, uint64(5), worst.Seed)
-	assert.Equal(t, judge.Safety, worst.Verdict)
+	assert.Equal(t, checker.Safety, worst.Verdict)
 	assert.True(t, worst.Twice, "what fails is played twice")
 	var b strings.Builder
 	require.NoError(t, r.WriteSummary(&b))
@@ -192,9 +192,9 @@ func TestFailureIsShrunkAndWrittenDown(t *testing.T) {
 	bad := func(p plan.Plan) bool {
 		return len(p.Workers) > 0 && slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return f.Kind() == "pause-leader" })
 	}
-	w := newWorld(func(j *judge.Judged, _ int) {
+	w := newWorld(func(j *checker.Judged, _ int) {
 		if bad(j.Plan) {
-			fails(j, judge.Safety, history.OracleExclusion, "two consider /a valid")
+			fails(j, checker.Safety, history.OracleExclusion, "two consider /a valid")
 		}
 	})
 	cfg := Config{
@@ -205,7 +205,7 @@ func TestFailureIsShrunkAndWrittenDown(t *testing.T) {
 	require.Len(t, r.Failed(), 3)
 	require.Len(t, r.Failures, 1, "failures of one class are looked into once")
 	f := r.Failures[0]
-	assert.Equal(t, Class{Verdict: judge.Safety, Oracle: history.OracleExclusion}, f.Class)
+	assert.Equal(t, Class{Verdict: checker.Safety, Oracle: history.OracleExclusion}, f.Class)
 	assert.LessOrEqual(t, f.Left, 2)
 	assert.Greater(t, f.Decisions, f.Left)
 	assert.Equal(t, "bin/lockstep-sim run --seed 1 --kinds pause-leader,crash", f.Replay)
@@ -226,10 +226,10 @@ func TestFailureIsShrunkAndWrittenDown(t *testing.T) {
 // A run without a digest cannot be repeated exactly. Its failure is written down without shrinking.
 func TestWhatHasNoDigestIsWrittenDownAsItWas(t *testing.T) {
 	dir := t.TempDir()
-	w := newWorld(func(j *judge.Judged, play int) {
+	w := newWorld(func(j *checker.Judged, play int) {
 		j.Digest = [32]byte{}
 		if play == 1 && j.Plan.Seed == plan.Draw(2, plan.Limits{}).Seed {
-			fails(j, judge.Safety, history.OracleReferenceModel, "the log says otherwise")
+			fails(j, checker.Safety, history.OracleReferenceModel, "the log says otherwise")
 		}
 	})
 	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 3), Dir: dir, MaxShrunk: 2, ShrinkRuns: 5000}, w)
@@ -244,23 +244,23 @@ func TestWhatHasNoDigestIsWrittenDownAsItWas(t *testing.T) {
 }
 
 func TestShrinkingKeepsTheClass(t *testing.T) {
-	w := newWorld(func(j *judge.Judged, _ int) {
+	w := newWorld(func(j *checker.Judged, _ int) {
 		if len(j.Plan.Faults) > 3 {
-			fails(j, judge.Safety, history.OracleReferenceModel, "wrong")
+			fails(j, checker.Safety, history.OracleReferenceModel, "wrong")
 			return
 		}
-		fails(j, judge.Liveness, history.OracleLiveness, "stuck")
+		fails(j, checker.Liveness, history.OracleLiveness, "stuck")
 	})
 	p := Recipe{Limits: plan.Limits{Kinds: []string{"crash", "shape=split", "shape=isolate", "pause"}}}.Draw(1)
 	require.Greater(t, len(p.Faults), 3)
-	class := Class{Verdict: judge.Safety, Oracle: history.OracleReferenceModel}
-	small := Shrink(t.Context(), w.play, p, class, judge.Options{}, plan.Budget{Runs: 3000})
+	class := Class{Verdict: checker.Safety, Oracle: history.OracleReferenceModel}
+	small := Shrink(t.Context(), w.play, p, class, checker.Options{}, plan.Budget{Runs: 3000})
 	assert.Len(t, small.Faults, 4)
 }
 
 func TestCrashesAreOfOneClassByTheirWords(t *testing.T) {
 	crash := func(says string) Class {
-		return ClassOf(judge.Crash, []judge.Finding{{Oracle: judge.Program, Says: says}})
+		return ClassOf(checker.Crash, []checker.Finding{{Oracle: checker.Program, Says: says}})
 	}
 	a := crash("host: the guest crashed: exit status 2: panic: index 7 out of range\ngoroutine 1")
 	assert.Equal(t, a, crash("host: the guest crashed: exit status 2: panic: index 12 out of range\ngoroutine 9"))
@@ -270,13 +270,13 @@ func TestCrashesAreOfOneClassByTheirWords(t *testing.T) {
 
 func TestGates(t *testing.T) {
 	testenv.Slow(t, "generates many plans")
-	never := func(kind string) func(j *judge.Judged, _ int) {
-		return func(j *judge.Judged, _ int) {
+	never := func(kind string) func(j *checker.Judged, _ int) {
+		return func(j *checker.Judged, _ int) {
 			j.Result.World.Faults = slices.DeleteFunc(j.Result.World.Faults, func(t nemesis.Tally) bool { return t.Kind == kind })
 		}
 	}
-	unmarked := func(j *judge.Judged, _ int) { j.Result.Marks[0].Times = 0 }
-	idle := func(j *judge.Judged, _ int) { delete(j.Oracles, history.OracleWatches) }
+	unmarked := func(j *checker.Judged, _ int) { j.Result.Marks[0].Times = 0 }
+	idle := func(j *checker.Judged, _ int) { delete(j.Oracles, history.OracleWatches) }
 	first := probe.AllCoverage()[0].String()
 	chance, coverage := Config{Gates: true}, Config{Coverage: true}
 	budget := Config{Coverage: true, MinRuns: 20}
@@ -284,14 +284,14 @@ func TestGates(t *testing.T) {
 		name  string
 		cfg   Config
 		seeds int
-		comes func(j *judge.Judged, _ int)
+		comes func(j *checker.Judged, _ int)
 		want  string
 	}{
 		{"a fault that never fires", chance, 230, never("pause-leader"), "the fault pause-leader never fired"},
 		{"a shape that never fires", chance, 230, never("partition shape=blackout"), "the fault partition shape=blackout never fired"},
 		{"few seeds prove nothing", chance, 20, never("pause-leader"), ""},
-		{"no expiries", chance, 10, func(j *judge.Judged, _ int) { j.Counts.Expiries = 0 }, "no session expired"},
-		{"few grants", chance, 10, func(j *judge.Judged, _ int) { j.Counts.Grants = 2 }, "20 grants together"},
+		{"no expiries", chance, 10, func(j *checker.Judged, _ int) { j.Counts.Expiries = 0 }, "no session expired"},
+		{"few grants", chance, 10, func(j *checker.Judged, _ int) { j.Counts.Grants = 2 }, "20 grants together"},
 		{"a mark that is never reached", chance, 320, unmarked, "1 marks were not reached in 320 runs: " + first}, // 20 are federations
 		{"few seeds miss marks", chance, 20, unmarked, ""},
 		{"an oracle that compares nothing", chance, 10, idle, "watches compared nothing in 10 runs"},
@@ -301,7 +301,7 @@ func TestGates(t *testing.T) {
 		{"a fault is not covered", coverage, 60, never("pause-leader"), "the fault pause-leader never fired"},
 		{"a mark is not covered", coverage, 60, unmarked, "1 marks were not reached in 60 runs: " + first},
 		{
-			"a guest without marks", coverage, 60, func(j *judge.Judged, _ int) { j.Result.Marks = nil },
+			"a guest without marks", coverage, 60, func(j *checker.Judged, _ int) { j.Result.Marks = nil },
 			fmt.Sprintf("%d marks were not reached", len(probe.AllCoverage())),
 		},
 		{"an oracle is not covered", coverage, 60, idle, "watches compared nothing in 60 runs"},
@@ -318,11 +318,11 @@ func TestGates(t *testing.T) {
 				assert.Empty(t, r.Lacks)
 				assert.GreaterOrEqual(t, len(r.Runs), c.cfg.MinRuns)
 				assert.Less(t, len(r.Runs), 2000, "the swarm stops once everything is covered")
-				assert.Equal(t, judge.OK, worst.Verdict)
+				assert.Equal(t, checker.OK, worst.Verdict)
 				return
 			}
 			assert.Contains(t, strings.Join(r.Lacks, "\n"), c.want)
-			assert.Equal(t, judge.Vacuous, worst.Verdict)
+			assert.Equal(t, checker.Vacuous, worst.Verdict)
 		})
 	}
 }
@@ -342,7 +342,7 @@ func TestInterruptedSwarmTellsWhatItHas(t *testing.T) {
 	w := newWorld(nil)
 	n := 0
 	r, err := PlayAll(ctx, Config{Seeds: SeedsFrom(1, 50), Workers: 1, Gates: true},
-		Deps{Now: clockwork.NewRealClock().Now, Play: func(ctx context.Context, p plan.Plan, o judge.Options) (*judge.Judged, error) {
+		Deps{Now: clockwork.NewRealClock().Now, Play: func(ctx context.Context, p plan.Plan, o checker.Options) (*checker.Judged, error) {
 			n++
 			if n == 5 {
 				cancel()
@@ -358,7 +358,7 @@ func TestInterruptedSwarmTellsWhatItHas(t *testing.T) {
 func TestPlayThatBreaksEndsTheSwarm(t *testing.T) {
 	broken := errors.New("broken")
 	_, err := PlayAll(t.Context(), Config{Seeds: SeedsFrom(1, 50), Workers: 2},
-		Deps{Now: clockwork.NewRealClock().Now, Play: func(context.Context, plan.Plan, judge.Options) (*judge.Judged, error) {
+		Deps{Now: clockwork.NewRealClock().Now, Play: func(context.Context, plan.Plan, checker.Options) (*checker.Judged, error) {
 			return nil, broken
 		}})
 	require.ErrorIs(t, err, broken)
@@ -366,7 +366,7 @@ func TestPlayThatBreaksEndsTheSwarm(t *testing.T) {
 
 func TestNoRunBeginsAfterTheTime(t *testing.T) {
 	now := time.Unix(0, 0)
-	w := newWorld(func(*judge.Judged, int) { now = now.Add(time.Second) })
+	w := newWorld(func(*checker.Judged, int) { now = now.Add(time.Second) })
 	r, err := PlayAll(t.Context(), Config{Seeds: SeedsFrom(1, 50), Workers: 1, TimeLimit: 3 * time.Second},
 		Deps{Now: func() time.Time { return now }, Play: w.play})
 	require.NoError(t, err)

@@ -8,8 +8,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"lockstep/sim/inside"
-	"lockstep/sim/judge"
+	"lockstep/sim/checker"
+	"lockstep/sim/monitors"
 )
 
 // WriteTable writes statistics for each fault, oracle and coverage mark.
@@ -18,7 +18,7 @@ func (r *Report) WriteTable(w io.Writer) error {
 	r.writeRuns(&b)
 	r.writeKinds(&b)
 	r.writeOracles(&b)
-	fmt.Fprintf(&b, "\nrules that applied: %d of %d\n", len(r.Rules), len(inside.Rules()))
+	fmt.Fprintf(&b, "\nrules that applied: %d of %d\n", len(r.Rules), len(monitors.Rules()))
 	fmt.Fprintf(&b, "pairs of feature and fault: %s of %s\n", number(r.Pairs.met()), number(r.Pairs.possible(r.Kinds)))
 	r.writeMarks(&b)
 	_, err := io.WriteString(w, b.String())
@@ -89,7 +89,7 @@ func (r *Report) writeMarks(b *strings.Builder) {
 const maxMissing = 15
 
 // Oracles returns the names of the oracles with findings, in the order of the findings.
-func Oracles(finds []judge.Finding) []string {
+func Oracles(finds []checker.Finding) []string {
 	var names []string
 	for _, f := range finds {
 		if !slices.Contains(names, f.Oracle) {

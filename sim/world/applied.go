@@ -14,14 +14,14 @@ import (
 	"lockstep/nodes"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
-	"lockstep/sim/gate"
-	"lockstep/sim/inside/serving"
+	"lockstep/sim/monitors/serving"
+	"lockstep/sim/sandbox"
 )
 
 // applied observes every entry that a node's process applies. The world records each entry once.
 type applied struct {
 	node *node
-	gate *gate.Gate
+	gate *sandbox.Gate
 	// votes and applies record the process's first vote and first applied entry.
 	votes, applies sync.Once
 }

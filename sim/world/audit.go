@@ -7,7 +7,7 @@ import (
 	"lockstep/engine"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/group/replica"
-	"lockstep/sim/gate"
+	"lockstep/sim/sandbox"
 )
 
 // auditLinger is how long records wait before they are written. A crash loses those that wait.
@@ -20,7 +20,7 @@ type auditFile struct{ last, through audit.Position }
 type auditLog struct {
 	*audit.Collector
 	node *node
-	gate *gate.Gate
+	gate *sandbox.Gate
 	// The goroutine that applies entries uses these.
 	translator audit.Translator
 	batch      audit.Batch
@@ -29,7 +29,7 @@ type auditLog struct {
 
 var _ audit.Log = (*auditLog)(nil)
 
-func (n *node) openAudit(g *gate.Gate) *auditLog {
+func (n *node) openAudit(g *sandbox.Gate) *auditLog {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
 	f := n.audited

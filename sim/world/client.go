@@ -7,15 +7,15 @@ import (
 	"net"
 	"runtime"
 
+	"lockstep/chaos/capture"
 	"lockstep/chaos/fault"
-	"lockstep/chaos/observe"
 	"lockstep/chaos/random"
 	"lockstep/chaos/workload"
 	"lockstep/client"
 	"lockstep/linearizability/history"
-	"lockstep/sim/census"
-	"lockstep/sim/gate"
-	"lockstep/sim/inside/serving"
+	"lockstep/sim/leakcheck"
+	"lockstep/sim/monitors/serving"
+	"lockstep/sim/sandbox"
 	"lockstep/transport"
 	"lockstep/transport/simnet"
 )
@@ -55,7 +55,7 @@ func (w *World) StartClient(name string) error {
 		return err
 	}
 	c.incarnation++
-	g := gate.New()
+	g := sandbox.New()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	c.gate = g
 	c.cancel = cancel
@@ -63,7 +63,7 @@ func (w *World) StartClient(name string) error {
 	c.orders, c.undelivered = make(chan fault.Order, maxOrders), nil
 	w.deps.Record.Record(history.Process{Name: name, Fate: history.ProcessStarted, Principal: c.principal})
 	for _, cluster := range w.clusters {
-		cluster.deps.Inside.Serving(func(m *serving.Monitor) { m.ClientStarted(name, c.clocks.Clocks(gate.New())) })
+		cluster.deps.Inside.Serving(func(m *serving.Monitor) { m.ClientStarted(name, c.clocks.Clocks(sandbox.New())) })
 	}
 	cfg := workload.Config{Plan: w.plan, Client: name, Incarnation: int(c.incarnation)}
 	go c.run(ctx, g, w.net.hosts[name].enter(), cfg, c.orders)
@@ -71,9 +71,9 @@ func (w *World) StartClient(name string) error {
 }
 
 // run executes one client process.
-func (c *process) run(ctx context.Context, g *gate.Gate, host transport.Network, cfg workload.Config, orders <-chan fault.Order) {
+func (c *process) run(ctx context.Context, g *sandbox.Gate, host transport.Network, cfg workload.Config, orders <-chan fault.Order) {
 	w := c.world
-	census.Label(c.label(uint64(cfg.Incarnation)))
+	leakcheck.Label(c.label(uint64(cfg.Incarnation)))
 	network := g.Network(host, w.delays.here)
 	err := workload.Run(ctx, cfg, workload.Deps{
 		Open: func(ctx context.Context, only string) (*client.Client, error) {
@@ -121,7 +121,7 @@ func (c *process) run(ctx context.Context, g *gate.Gate, host transport.Network,
 }
 
 // open creates a client of the process. If only names a node, the client dials no other.
-func (c *process) open(ctx context.Context, g *gate.Gate, net transport.Network, incarnation uint64, only string) (*client.Client, error) {
+func (c *process) open(ctx context.Context, g *sandbox.Gate, net transport.Network, incarnation uint64, only string) (*client.Client, error) {
 	w := c.world
 	cfg := w.clientConfig()
 	if n, err := w.node(only); err == nil {
@@ -133,7 +133,7 @@ func (c *process) open(ctx context.Context, g *gate.Gate, net transport.Network,
 		Clocks:   c.clocks.Clocks(g),
 		Rand:     random.New(w.plan.Seed, random.ForClients, c.number<<16+2*incarnation+1),
 		Logger:   slog.New(g.Handler(w.deps.Logger.Handler())).With("client", c.name),
-		Observer: observe.New(c.name, incarnation, w.deps.Record, w.Now),
+		Observer: capture.New(c.name, incarnation, w.deps.Record, w.Now),
 	})
 }
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"lockstep/linearizability/history"
-	"lockstep/sim/inside/serving"
+	"lockstep/sim/monitors/serving"
 )
 
 // dispatcher records the events of a federation, and passes each to the monitors of its cluster. Callers of the client do not know

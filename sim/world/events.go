@@ -8,8 +8,8 @@ import (
 	"lockstep/chaos/fault"
 	"lockstep/linearizability/history"
 	"lockstep/nodes/group/raftwire"
-	"lockstep/sim/gate"
-	"lockstep/sim/inside/serving"
+	"lockstep/sim/monitors/serving"
+	"lockstep/sim/sandbox"
 )
 
 // eventLog reports the events of a log to the nemesis. It sees elections and changes of votes when the leader has stored their
@@ -17,7 +17,7 @@ import (
 type eventLog struct {
 	raft.LogStore
 	node *node
-	gate *gate.Gate
+	gate *sandbox.Gate
 }
 
 var _ raft.MonotonicLogStore = (*eventLog)(nil)

@@ -10,7 +10,7 @@ import (
 	"lockstep/nodes"
 	"lockstep/nodes/splitbrain"
 	"lockstep/sim/disk"
-	"lockstep/sim/inside"
+	"lockstep/sim/monitors"
 	"lockstep/transport/simnet"
 )
 
@@ -80,7 +80,7 @@ func (w *World) Replace(ctx context.Context, name string) error {
 		w.deps.Record.Record(history.Disk{Name: name, Holds: history.HoldsOwn})
 	}
 	w.mu.Unlock()
-	_, err = w.change(ctx, inside.Change{Node: name, Role: inside.RoleVoter}, func(a *admin.Client) ([]admin.MemberInfo, error) {
+	_, err = w.change(ctx, monitors.Change{Node: name, Role: monitors.RoleVoter}, func(a *admin.Client) ([]admin.MemberInfo, error) {
 		if members, err := a.ReplaceMember(ctx, name); err != nil {
 			return members, err
 		}

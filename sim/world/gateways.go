@@ -15,7 +15,7 @@ import (
 	"lockstep/gateway/httpapi"
 	"lockstep/gateway/redis"
 	"lockstep/nodes"
-	"lockstep/sim/gate"
+	"lockstep/sim/sandbox"
 	"lockstep/transport"
 )
 
@@ -26,7 +26,7 @@ const (
 
 // serveRedis runs the production gateway beside a node, if the plan has callers for it. It returns the context for the node, which
 // stops after the gateway, as in lockstepd.
-func (n *node) serveRedis(ctx context.Context, g *gate.Gate, process *nodes.Node, logger *slog.Logger) context.Context {
+func (n *node) serveRedis(ctx context.Context, g *sandbox.Gate, process *nodes.Node, logger *slog.Logger) context.Context {
 	if !n.world.plan.UsesRedis() {
 		return ctx
 	}
@@ -44,7 +44,7 @@ func (n *node) serveRedis(ctx context.Context, g *gate.Gate, process *nodes.Node
 }
 
 // serveHTTP runs the production HTTP API beside a node, if the plan has callers for it. Like net/http, it runs on true time.
-func (n *node) serveHTTP(g *gate.Gate, process *nodes.Node, logger *slog.Logger) {
+func (n *node) serveHTTP(g *sandbox.Gate, process *nodes.Node, logger *slog.Logger) {
 	if n.world.plan.UsesHTTP() {
 		server := httpapi.New(httpapi.Config{}, process, clockwork.NewRealClock(), logger)
 		n.owns(g, server)
@@ -53,7 +53,7 @@ func (n *node) serveHTTP(g *gate.Gate, process *nodes.Node, logger *slog.Logger)
 }
 
 // accept passes the connections of a port to serve, until the process ends.
-func (n *node) accept(g *gate.Gate, port string, serve func(*gatewayConn)) {
+func (n *node) accept(g *sandbox.Gate, port string, serve func(*gatewayConn)) {
 	w := n.world
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -72,7 +72,7 @@ func (n *node) accept(g *gate.Gate, port string, serve func(*gatewayConn)) {
 }
 
 // dial connects a client process to a gateway of a node.
-func (c *process) dial(ctx context.Context, g *gate.Gate, node, gatewayPort string) (net.Conn, error) {
+func (c *process) dial(ctx context.Context, g *sandbox.Gate, node, gatewayPort string) (net.Conn, error) {
 	w := c.world
 	g.Pass()
 	socket, err := w.net.hosts[c.name].tcp.Sockets().Dial(ctx, strings.TrimSuffix(w.address(node), port)+gatewayPort)

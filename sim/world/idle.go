@@ -11,9 +11,9 @@ import (
 	"lockstep/chaos/fault"
 	"lockstep/chaos/nemesis"
 	"lockstep/client"
-	"lockstep/sim/census"
-	"lockstep/sim/gate"
-	"lockstep/sim/inside"
+	"lockstep/sim/leakcheck"
+	"lockstep/sim/monitors"
+	"lockstep/sim/sandbox"
 )
 
 // censusInterval is the first pause between two samples. The pauses grow, because a leak keeps the run waiting for LiveWithin.
@@ -28,7 +28,7 @@ func (m *machine) label(incarnation uint64) string {
 }
 
 // owns makes an object a root of the census of the process with the gate g.
-func (m *machine) owns(g *gate.Gate, root any) {
+func (m *machine) owns(g *sandbox.Gate, root any) {
 	m.world.mu.Lock()
 	defer m.world.mu.Unlock()
 	if m.gate == g {
@@ -37,7 +37,7 @@ func (m *machine) owns(g *gate.Gate, root any) {
 }
 
 // linger keeps a process whose work is done alive until the census has seen it, unless the run is not healed yet.
-func (c *process) linger(ctx context.Context, g *gate.Gate, until <-chan struct{}) {
+func (c *process) linger(ctx context.Context, g *sandbox.Gate, until <-chan struct{}) {
 	select {
 	case <-c.world.healed:
 	default:
@@ -51,14 +51,14 @@ func (c *process) linger(ctx context.Context, g *gate.Gate, until <-chan struct{
 }
 
 // idle is called when the workers of a process are done, and its client is still open.
-func (c *process) idle(ctx context.Context, g *gate.Gate, open *client.Client) {
+func (c *process) idle(ctx context.Context, g *sandbox.Gate, open *client.Client) {
 	c.owns(g, open)
 	c.setDone(g, true)
 	c.linger(ctx, g, c.world.closeClients)
 	c.setDone(g, false) // Close must return, too
 }
 
-func (c *process) setDone(g *gate.Gate, done bool) {
+func (c *process) setDone(g *sandbox.Gate, done bool) {
 	c.world.mu.Lock()
 	defer c.world.mu.Unlock()
 	if c.gate == g {
@@ -68,7 +68,7 @@ func (c *process) setDone(g *gate.Gate, done bool) {
 
 // idleSession looks for leaks in a session of a core client, whose workers have released their locks. It does not judge a session that
 // still has a grant.
-func (c *process) idleSession(ctx context.Context, g *gate.Gate, s *client.Session) {
+func (c *process) idleSession(ctx context.Context, g *sandbox.Gate, s *client.Session) {
 	w := c.world
 	if !slices.Contains(w.core.Clients, c.name) {
 		return
@@ -78,7 +78,7 @@ func (c *process) idleSession(ctx context.Context, g *gate.Gate, s *client.Sessi
 	skip := func(name string) bool { // other sessions may be busy
 		return name == "client.Cluster" || name == "client.link" || name == "client.conn" || idleness.Skips(name)
 	}
-	measure := func(*machine) census.Counts { return census.Fields(skip, []any{s}, nil /* orphans */) }
+	measure := func(*machine) leakcheck.Counts { return leakcheck.Fields(skip, []any{s}, nil /* orphans */) }
 	for began := w.Now(); w.Now() < began+w.plan.Settings.LiveWithin/3; {
 		if s.Context().Err() != nil || len(s.Grants()) > 0 || w.standstill(ctx, time.Millisecond+(w.Now()-began)/2) != nil {
 			return
@@ -152,10 +152,10 @@ func (w *World) awaitIdle(ctx context.Context, machines []*machine, connections 
 			return err
 		}
 		waited := w.Now() - began
-		idle = w.sample(idleness, machines, "fields", func(m *machine) census.Counts { return m.census(idleness.Skips) })
+		idle = w.sample(idleness, machines, "fields", func(m *machine) leakcheck.Counts { return m.census(idleness.Skips) })
 		if idle || waited > w.plan.Settings.LiveWithin/4 { // a sample of goroutines is expensive
-			goroutines := census.Goroutines(idleness.Skips)
-			idle = w.sample(idleness, machines, "goroutines", func(m *machine) census.Counts { return goroutines[m.label(m.incarnation)] }) && idle
+			goroutines := leakcheck.Goroutines(idleness.Skips)
+			idle = w.sample(idleness, machines, "goroutines", func(m *machine) leakcheck.Counts { return goroutines[m.label(m.incarnation)] }) && idle
 		}
 		if waited > kernelKeepAlive {
 			w.net.tcp.EndHalfOpen()
@@ -166,12 +166,12 @@ func (w *World) awaitIdle(ctx context.Context, machines []*machine, connections 
 }
 
 // sample measures each running process, and reports whether all values have been idle by now.
-func (w *World) sample(idleness *inside.Idleness, machines []*machine, kind string, measure func(*machine) census.Counts) bool {
+func (w *World) sample(idleness *monitors.Idleness, machines []*machine, kind string, measure func(*machine) leakcheck.Counts) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	idle := true
 	for _, m := range machines {
-		if m.gate != nil && !idleness.Sample(w.net.hosts[m.name].monitor, kind, func() census.Counts { return measure(m) }) {
+		if m.gate != nil && !idleness.Sample(w.net.hosts[m.name].monitor, kind, func() leakcheck.Counts { return measure(m) }) {
 			idle = false
 		}
 	}
@@ -179,8 +179,8 @@ func (w *World) sample(idleness *inside.Idleness, machines []*machine, kind stri
 }
 
 // census measures the fields and timers of the current process. The caller holds world.mu.
-func (m *machine) census(skip func(string) bool) census.Counts {
-	counts := census.Fields(skip, append([]any{m.world.net.hosts[m.name].present}, m.roots...), m.world.orphans.all)
+func (m *machine) census(skip func(string) bool) leakcheck.Counts {
+	counts := leakcheck.Fields(skip, append([]any{m.world.net.hosts[m.name].present}, m.roots...), m.world.orphans.all)
 	maps.Copy(counts, m.world.net.hosts[m.name].monitor.Open())
 	if fault.IsClient(m.name) {
 		counts.Max("timers.client", m.clocks.Timers(m.gate))

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lockstep/chaos/fault"
-	"lockstep/sim/inside"
+	"lockstep/sim/monitors"
 	"lockstep/transport"
 )
 
@@ -56,14 +56,14 @@ func (w *World) inspect(ctx context.Context) {
 }
 
 // hardships returns what faults have done to the node's process. Delays count until a while after their end. The caller holds world.mu.
-func (n *node) hardships(while time.Duration) inside.Hardships {
+func (n *node) hardships(while time.Duration) monitors.Hardships {
 	lately := n.delayedUntil > 0 && n.world.Now() <= n.delayedUntil+while
-	return inside.Hardships{FailingDisk: n.hadFailingDisk, OldCopy: n.oldCopy, Delayed: n.badDisk || n.preempted || n.gate.Paused() || lately}
+	return monitors.Hardships{FailingDisk: n.hadFailingDisk, OldCopy: n.oldCopy, Delayed: n.badDisk || n.preempted || n.gate.Paused() || lately}
 }
 
-func (h *host) surroundings() inside.Surroundings {
+func (h *host) surroundings() monitors.Surroundings {
 	s, clock := h.world.plan.Settings, h.clocks.Ungated()
-	return inside.Surroundings{
+	return monitors.Surroundings{
 		Host: h.tcp.Name(), IsNode: !fault.IsClient(h.tcp.Name()), Clock: clock, TCP: tcpConfig(s),
 		Record: s.Bounds.Or("tcp.record", 16<<10), MaxAnnounced: s.Bounds.Or("tcp.maxAnnounced", 32),
 		Running: func() time.Duration { return clock.Now().Sub(h.resumed) },

@@ -10,7 +10,7 @@ import (
 	"lockstep/linearizability/history"
 	"lockstep/nodes/group/epoch"
 	"lockstep/nodes/group/replica"
-	"lockstep/sim/neutral"
+	"lockstep/sim/historyconv"
 )
 
 const (
@@ -32,7 +32,7 @@ type backup struct {
 
 // entryOf converts an entry that no node has applied before. The caller holds world.mu.
 func (w *World) entryOf(e *engine.Engine, a *replica.Applied) history.Entry {
-	entry := neutral.Entry(a)
+	entry := historyconv.Entry(a)
 	first := w.table == history.RouteTable{}
 	changed := slices.ContainsFunc(entry.Changes, func(c history.Change) bool { return c.Kind == history.ChangeRoutesSet })
 	if e.Routes() == nil || !first && !changed {
@@ -41,7 +41,7 @@ func (w *World) entryOf(e *engine.Engine, a *replica.Applied) history.Entry {
 	if first && changed { // the cluster is new
 		w.lastEpoch = w.Now()
 	}
-	w.table = neutral.To[history.RouteTable](e.Routes())
+	w.table = historyconv.To[history.RouteTable](e.Routes())
 	entry.Table = w.table
 	return entry
 }
@@ -75,7 +75,7 @@ func (w *World) earlierState(r *fault.Restoration) (epoch.State, error) {
 	if err := chosen.view.WriteSnapshot(&file); err != nil {
 		return epoch.State{}, err
 	}
-	e, err := engine.Restore(&file, engine.Config{Epoch: chosen.epoch, Limits: limits(w.plan.Settings)})
+	e, err := engine.Restore(&file, engine.Config{Epoch: chosen.epoch, Limits: engineLimits(w.plan.Settings)})
 	return epoch.State{Engine: e, Index: chosen.Index, Term: chosen.term, Saved: chosen.saved}, err
 }
 

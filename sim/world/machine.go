@@ -6,7 +6,7 @@ import (
 	"lockstep/chaos/fault"
 	"lockstep/linearizability/history"
 	"lockstep/sim/clock"
-	"lockstep/sim/gate"
+	"lockstep/sim/sandbox"
 )
 
 // machine is the part of a simulated machine that outlives its processes: a name, which is also its
@@ -17,7 +17,7 @@ type machine struct {
 	clocks *clock.Process
 
 	// Guarded by world.mu. gate belongs to the current process, and is nil without one.
-	gate      *gate.Gate
+	gate      *sandbox.Gate
 	suspended bool
 	// roots are the objects of the current process in which the census looks for leaks.
 	roots []any

@@ -13,7 +13,7 @@ import (
 	"lockstep/linearizability/history"
 	"lockstep/nodes"
 	"lockstep/nodes/group/raftwire"
-	"lockstep/sim/inside"
+	"lockstep/sim/monitors"
 )
 
 // errNoLeader means that there is no leader to ask.
@@ -21,14 +21,14 @@ var errNoLeader = errors.New("world: no leader")
 
 // AddNonvoter implements fault.Membership.
 func (w *World) AddNonvoter(ctx context.Context, name string) error {
-	return w.add(ctx, name, inside.RoleReplica, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
+	return w.add(ctx, name, monitors.RoleReplica, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
 		return a.AddReplica(ctx, name, address)
 	})
 }
 
 // AddVoter implements fault.Membership.
 func (w *World) AddVoter(ctx context.Context, name string) error {
-	return w.add(ctx, name, inside.RoleVoter, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
+	return w.add(ctx, name, monitors.RoleVoter, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
 		return a.AddMember(ctx, name, address)
 	})
 }
@@ -36,14 +36,14 @@ func (w *World) AddVoter(ctx context.Context, name string) error {
 // ReplaceBy implements fault.Membership.
 func (w *World) ReplaceBy(ctx context.Context, old, name string) error {
 	w.deps.Inside.RemovalRequested(old)
-	return w.add(ctx, name, inside.RoleVoter, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
+	return w.add(ctx, name, monitors.RoleVoter, func(a *admin.Client, address string) ([]admin.MemberInfo, error) {
 		return a.ReplaceMemberBy(ctx, old, name, address)
 	})
 }
 
 // add starts a node, and asks the cluster to give it a role.
 func (w *World) add(
-	ctx context.Context, name string, role inside.MemberRole, ask func(a *admin.Client, address string) ([]admin.MemberInfo, error),
+	ctx context.Context, name string, role monitors.MemberRole, ask func(a *admin.Client, address string) ([]admin.MemberInfo, error),
 ) error {
 	n, err := w.node(name)
 	if err != nil {
@@ -59,7 +59,7 @@ func (w *World) add(
 	}
 	address := cmp.Or(w.listedAt[name], w.address(name))
 	w.mu.Unlock()
-	_, err = w.change(ctx, inside.Change{Node: name, Role: role}, func(a *admin.Client) ([]admin.MemberInfo, error) {
+	_, err = w.change(ctx, monitors.Change{Node: name, Role: role}, func(a *admin.Client) ([]admin.MemberInfo, error) {
 		return ask(a, address)
 	})
 	return err
@@ -67,7 +67,7 @@ func (w *World) add(
 
 // Promote implements fault.Membership. It returns an error until the member has its vote.
 func (w *World) Promote(ctx context.Context, name string) error {
-	members, err := w.change(ctx, inside.Change{Node: name, Role: inside.RoleVoter}, func(a *admin.Client) ([]admin.MemberInfo, error) {
+	members, err := w.change(ctx, monitors.Change{Node: name, Role: monitors.RoleVoter}, func(a *admin.Client) ([]admin.MemberInfo, error) {
 		return a.PromoteMember(ctx, name)
 	})
 	if err != nil {
@@ -78,22 +78,22 @@ func (w *World) Promote(ctx context.Context, name string) error {
 
 // Remove implements fault.Membership.
 func (w *World) Remove(ctx context.Context, name string) error {
-	return w.withdraw(ctx, name, inside.RoleNone, func(a *admin.Client) ([]admin.MemberInfo, error) { return a.RemoveMember(ctx, name) })
+	return w.withdraw(ctx, name, monitors.RoleNone, func(a *admin.Client) ([]admin.MemberInfo, error) { return a.RemoveMember(ctx, name) })
 }
 
 // Demote implements fault.Membership.
 func (w *World) Demote(ctx context.Context, name string) error {
-	return w.withdraw(ctx, name, inside.RoleReplica, func(a *admin.Client) ([]admin.MemberInfo, error) { return a.DemoteMember(ctx, name) })
+	return w.withdraw(ctx, name, monitors.RoleReplica, func(a *admin.Client) ([]admin.MemberInfo, error) { return a.DemoteMember(ctx, name) })
 }
 
 // withdraw asks the cluster to give a node a role without a vote.
-func (w *World) withdraw(ctx context.Context, name string, role inside.MemberRole, ask memberRequest) error {
+func (w *World) withdraw(ctx context.Context, name string, role monitors.MemberRole, ask memberRequest) error {
 	w.deps.Inside.RemovalRequested(name)
 	w.nemesis.Happened(fault.EventRemoval, "")
 	// The request may come long after its fault, and end a leadership.
 	w.deps.Record.Record(history.Impairment{Name: name, What: "removal"})
 	defer w.deps.Record.Record(history.Impairment{Name: name, What: "removal", Over: true})
-	_, err := w.change(ctx, inside.Change{Node: name, Role: role}, ask)
+	_, err := w.change(ctx, monitors.Change{Node: name, Role: role}, ask)
 	return err
 }
 
@@ -103,7 +103,7 @@ const aliasMark = ".alias."
 // SetAddress implements fault.Membership.
 func (w *World) SetAddress(ctx context.Context, name string) error {
 	address := fmt.Sprint(w.serials.Add(1), aliasMark, w.address(name))
-	_, err := w.change(ctx, inside.Change{Node: name, Address: address}, func(a *admin.Client) ([]admin.MemberInfo, error) {
+	_, err := w.change(ctx, monitors.Change{Node: name, Address: address}, func(a *admin.Client) ([]admin.MemberInfo, error) {
 		return a.SetMemberAddress(ctx, name, address)
 	})
 	return err
@@ -111,7 +111,7 @@ func (w *World) SetAddress(ctx context.Context, name string) error {
 
 // HandOver implements fault.Membership.
 func (w *World) HandOver(ctx context.Context, to string) error {
-	_, err := w.change(ctx, inside.Change{Node: to, Leads: true}, func(a *admin.Client) ([]admin.MemberInfo, error) {
+	_, err := w.change(ctx, monitors.Change{Node: to, Leads: true}, func(a *admin.Client) ([]admin.MemberInfo, error) {
 		for _, n := range w.nodes { // the request follows the leadership
 			w.deps.Record.Record(history.Impairment{Name: n.name, What: "requested transfer", Deposes: true})
 			defer w.deps.Record.Record(history.Impairment{Name: n.name, What: "requested transfer", Over: true, Deposes: true})

@@ -10,15 +10,15 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/api/routes"
+	"lockstep/chaos/capture"
 	"lockstep/chaos/fault"
-	"lockstep/chaos/observe"
 	"lockstep/chaos/random"
 	"lockstep/chaos/workload"
 	"lockstep/client"
 	"lockstep/client/admin/federation"
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/model"
-	"lockstep/sim/gate"
+	"lockstep/sim/sandbox"
 	"lockstep/transport/simnet"
 )
 
@@ -34,7 +34,7 @@ var (
 type mover struct {
 	fault.Mover
 	machine *machine
-	gate    *gate.Gate
+	gate    *sandbox.Gate
 	cancel  context.CancelCauseFunc
 	// phase is the last one that it has reported. Guarded by world.mu, like Step.
 	phase federation.Phase
@@ -138,7 +138,7 @@ func (w *World) startMover(m *mover) (client.Deps, error) {
 	if i < 0 {
 		return client.Deps{}, errNoMachine
 	}
-	at, g := w.movers[i], gate.New()
+	at, g := w.movers[i], sandbox.New()
 	m.machine, m.gate = at, g
 	at.gate = g
 	at.incarnation++
@@ -148,7 +148,7 @@ func (w *World) startMover(m *mover) (client.Deps, error) {
 		Clocks:   at.clocks.Clocks(g),
 		Rand:     random.New(w.plan.Seed, random.ForClients, uint64(operators+1+i)<<16+at.incarnation),
 		Logger:   slog.New(g.Handler(w.deps.Logger.Handler())).With("mover", at.name),
-		Observer: observe.New(at.name, at.incarnation, m, w.Now),
+		Observer: capture.New(at.name, at.incarnation, m, w.Now),
 	}, nil
 }
 

@@ -16,10 +16,10 @@ import (
 	"lockstep/linearizability/history"
 	"lockstep/nodes"
 	"lockstep/nodes/group/raftwire"
-	"lockstep/sim/census"
 	"lockstep/sim/disk"
-	"lockstep/sim/gate"
-	"lockstep/sim/inside/serving"
+	"lockstep/sim/leakcheck"
+	"lockstep/sim/monitors/serving"
+	"lockstep/sim/sandbox"
 	"lockstep/transport"
 	"lockstep/transport/simnet"
 )
@@ -87,7 +87,7 @@ func (w *World) newNode(name string, number uint64) (*node, error) {
 
 // start starts a process on the current disk contents. The caller holds world.mu.
 func (n *node) start() {
-	g := gate.New()
+	g := sandbox.New()
 	n.gate, n.stopping = g, nil
 	n.hadFailingDisk = n.failingDisk
 	n.applied = 0
@@ -99,7 +99,7 @@ func (n *node) start() {
 	n.world.recordProcess(n.name, history.ProcessStarted, "")
 	if !n.intruder {
 		batches := serving.BatchLimits{Commands: n.world.plan.Settings.BatchCommands, Bytes: n.world.plan.Settings.BatchBytes}
-		n.world.deps.Inside.Serving(func(m *serving.Monitor) { m.NodeStarted(n.name, n.clocks.Clocks(gate.New()), batches) })
+		n.world.deps.Inside.Serving(func(m *serving.Monitor) { m.NodeStarted(n.name, n.clocks.Clocks(sandbox.New()), batches) })
 	}
 	if n.foreign && !n.intruder {
 		n.foreign = false
@@ -109,9 +109,9 @@ func (n *node) start() {
 }
 
 // run executes one process.
-func (n *node) run(ctx context.Context, g *gate.Gate, net transport.Network, incarnation uint64) {
+func (n *node) run(ctx context.Context, g *sandbox.Gate, net transport.Network, incarnation uint64) {
 	w := n.world
-	census.Label(n.label(incarnation))
+	leakcheck.Label(n.label(incarnation))
 	if n.stolenKey {
 		(&impostor{node: n, net: net}).run(ctx)
 		return
@@ -154,7 +154,7 @@ func (n *node) run(ctx context.Context, g *gate.Gate, net transport.Network, inc
 }
 
 func (n *node) build(
-	g *gate.Gate, net transport.Network, stores raftwire.Stores, logger *slog.Logger, incarnation uint64, halt func(string),
+	g *sandbox.Gate, net transport.Network, stores raftwire.Stores, logger *slog.Logger, incarnation uint64, halt func(string),
 ) (*nodes.Node, error) {
 	w := n.world
 	cfg := w.nodeConfig(n.name, n.clocks.Rate())
@@ -175,7 +175,7 @@ func (n *node) build(
 }
 
 // installed makes process the node's current one, unless it has crashed in the meantime.
-func (n *node) installed(g *gate.Gate, process *nodes.Node, life *disk.Life) bool {
+func (n *node) installed(g *sandbox.Gate, process *nodes.Node, life *disk.Life) bool {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
 	if n.gate != g {
@@ -193,7 +193,7 @@ func (n *node) installed(g *gate.Gate, process *nodes.Node, life *disk.Life) boo
 }
 
 // exit ends a process that has halted or shut down cleanly, unless it has crashed in the meantime.
-func (n *node) exit(g *gate.Gate, fate history.ProcessFate, reason string) {
+func (n *node) exit(g *sandbox.Gate, fate history.ProcessFate, reason string) {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
 	if n.gate == g {

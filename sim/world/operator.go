@@ -7,15 +7,15 @@ import (
 	"fmt"
 	"slices"
 
+	"lockstep/chaos/capture"
 	"lockstep/chaos/fault"
-	"lockstep/chaos/observe"
 	"lockstep/chaos/random"
 	"lockstep/chaos/workload"
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/linearizability/history"
-	"lockstep/sim/gate"
-	"lockstep/sim/inside"
+	"lockstep/sim/monitors"
+	"lockstep/sim/sandbox"
 	"lockstep/transport/simnet"
 )
 
@@ -54,11 +54,11 @@ func (w *World) operate(ctx context.Context, observed bool) (*client.Client, fun
 	cfg := w.clientConfig()
 	cfg.Agent = workload.Operator
 	deps := client.Deps{
-		Network: network, Clocks: w.operator.clocks.Clocks(gate.New()), Logger: w.deps.Logger,
+		Network: network, Clocks: w.operator.clocks.Clocks(sandbox.New()), Logger: w.deps.Logger,
 		Rand: random.New(w.plan.Seed, random.ForClients, operators<<16+incarnation),
 	}
 	if observed {
-		deps.Observer = observe.New(w.operator.name, incarnation, w.deps.Record, w.Now)
+		deps.Observer = capture.New(w.operator.name, incarnation, w.deps.Record, w.Now)
 	}
 	c, err := client.New(ctx, cfg, deps)
 	if err != nil {
@@ -80,7 +80,7 @@ var errNoVote = errors.New("world: the member has no vote yet")
 type memberRequest func(*admin.Client) ([]admin.MemberInfo, error)
 
 // change connects the operator and asks the cluster for a change. The cluster may refuse it.
-func (w *World) change(ctx context.Context, change inside.Change, ask memberRequest) ([]admin.MemberInfo, error) {
+func (w *World) change(ctx context.Context, change monitors.Change, ask memberRequest) ([]admin.MemberInfo, error) {
 	c, leave, err := w.operate(ctx, false)
 	if err != nil {
 		return nil, err

@@ -15,8 +15,8 @@ import (
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
 	"lockstep/sim/disk"
-	"lockstep/sim/gate"
-	"lockstep/sim/inside/serving"
+	"lockstep/sim/monitors/serving"
+	"lockstep/sim/sandbox"
 )
 
 // keepLeases is the operator's --keep-leases. It lies between the workload's lease TTLs.
@@ -124,7 +124,7 @@ func (w *World) newestState(r *fault.Restoration) (epoch.State, error) {
 		}
 		contents := n.disk.Copy()
 		_, err = w.offline(contents, func(stores raftwire.Stores) error {
-			s, _, err := epoch.Read(stores, limits(w.plan.Settings), w.deps.Logger)
+			s, _, err := epoch.Read(stores, engineLimits(w.plan.Settings), w.deps.Logger)
 			if errors.Is(err, epoch.ErrEmpty) {
 				if name == r.Forgotten { // it would join the new cluster, and nobody would have a reason to erase it later
 					r.Forgotten = ""
@@ -150,11 +150,11 @@ func (w *World) newestState(r *fault.Restoration) (epoch.State, error) {
 }
 
 // wall returns the time of day on the machine.
-func (n *node) wall() time.Time { return n.clocks.Clocks(gate.New()).Wall() }
+func (n *node) wall() time.Time { return n.clocks.Clocks(sandbox.New()).Wall() }
 
 // recordRest records the entries of a log that no node has applied.
 func (w *World) recordRest(stores raftwire.Stores) error {
-	machine, err := replica.New(engine.Config{Epoch: firstEpoch, Limits: limits(w.plan.Settings)},
+	machine, err := replica.New(engine.Config{Epoch: firstEpoch, Limits: engineLimits(w.plan.Settings)},
 		w.deps.Logger, func(reason string) { panic("world: " + reason) })
 	if err != nil {
 		return err
@@ -186,7 +186,7 @@ func (rest) Restored(*engine.Engine) {}
 func (w *World) restoreAgain(n *node, s fault.Intruder) (disk.Contents, error) {
 	var state epoch.State
 	_, err := w.offline(w.backup, func(stores raftwire.Stores) (err error) {
-		state, _, err = epoch.Read(stores, limits(w.plan.Settings), w.deps.Logger)
+		state, _, err = epoch.Read(stores, engineLimits(w.plan.Settings), w.deps.Logger)
 		return err
 	})
 	if err != nil {

@@ -176,5 +176,5 @@ func (w *World) lastEntry() uint64 {
 
 // Header returns the first line of the history, which describes the run.
 func Header(p plan.Plan, enabled []string) history.Header {
-	return nemesis.Header(p, history.TargetSim, HistoryLimits(limits(p.Settings)), enabled)
+	return nemesis.Header(p, history.TargetSim, HistoryLimits(engineLimits(p.Settings)), enabled)
 }

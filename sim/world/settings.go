@@ -3,15 +3,15 @@ package world
 import (
 	"time"
 
-	"lockstep/chaos/bounds"
 	"lockstep/chaos/fault"
+	"lockstep/chaos/limits"
 	"lockstep/chaos/plan"
 	"lockstep/chaos/workload"
 	"lockstep/client"
 	"lockstep/engine"
 	"lockstep/linearizability/history"
 	"lockstep/nodes"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 	"lockstep/sim/clock"
 	"lockstep/sim/disk"
 	"lockstep/sim/tunable"
@@ -39,15 +39,15 @@ func (w *World) address(node string) string {
 }
 
 // lowerConstants gives the constants among the bounds their values. It resets the values of those that this build cannot change.
-func lowerConstants(values *bounds.Values) {
-	for i, b := range bounds.All {
+func lowerConstants(values *limits.Values) {
+	for i, b := range limits.All {
 		if values[i] != 0 && !b.Configured && !tunable.Set(b.String(), values[i]) {
 			values[i] = 0
 		}
 	}
 }
 
-func limits(s plan.Settings) engine.Limits {
+func engineLimits(s plan.Settings) engine.Limits {
 	return engine.Limits{
 		Sessions: uint32(s.Sessions), Locks: uint32(s.Locks), RequestsPerLock: uint32(s.RequestsPerLock),
 		HoldingsPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
@@ -87,7 +87,7 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	cfg.SnapshotThreshold, cfg.TrailingLogs = uint64(s.SnapshotThreshold), uint64(s.TrailingLogs)
 	cfg.SnapshotInterval, cfg.WriteDeadline = s.SnapshotInterval, s.WriteDeadline
 	cfg.RestoreTimeout = s.RestoreTimeout
-	cfg.Limits = limits(s)
+	cfg.Limits = engineLimits(s)
 	cfg.Batches.Queue, cfg.Batches.BatchCommands = s.ProposalQueue, s.BatchCommands
 	cfg.Batches.BatchBytes, cfg.Batches.Linger = s.BatchBytes, s.BatchLinger
 	cfg.Rounds.Linger = s.RoundLinger
@@ -96,7 +96,7 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	cfg.Watches.Events = s.WatchEvents
 	cfg.Watches.Bytes = s.WatchBytes
 	cfg.Watches.Watches = s.WatchesPerStream
-	cfg.Shares[share.Connections], cfg.StopTimeout = int64(s.MaxConnections), s.StopTimeout
+	cfg.Shares[fairshare.Connections], cfg.StopTimeout = int64(s.MaxConnections), s.StopTimeout
 	cfg.MaxAppendEntries = s.Bounds.Or("raftwire.MaxAppendEntries", cfg.MaxAppendEntries)
 	cfg.Watches.FrameEvents = s.Bounds.Or("watch.FrameEvents", cfg.Watches.FrameEvents)
 	cfg.Watches.ListingLocks = s.Bounds.Or("watch.ListingLocks", cfg.Watches.ListingLocks)

@@ -3,11 +3,11 @@ package world
 import (
 	"reflect"
 
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 )
 
 // useUp lets other principals use up some resources of the node's current process, and gives back what they had before. kinds has a
-// bit for each share.Kind. No run could afford thousands of real connections, so they are only charged.
+// bit for each fairshare.Kind. No run could afford thousands of real connections, so they are only charged.
 func (n *node) useUp(kinds uint8) {
 	w := n.world
 	w.mu.Lock()
@@ -19,13 +19,13 @@ func (n *node) useUp(kinds uint8) {
 	if kinds == 0 || n.process == nil {
 		return
 	}
-	table := (*share.Table)(reflect.ValueOf(n.process).Elem().FieldByName("peers").Elem().FieldByName("shares").UnsafePointer())
+	table := (*fairshare.Table)(reflect.ValueOf(n.process).Elem().FieldByName("peers").Elem().FieldByName("shares").UnsafePointer())
 	others := table.Enter("others")
 	defer others.Leave()
 	for k, limit := range w.nodeConfig(n.name, million).Shares {
 		if kinds&(1<<k) != 0 {
-			others.Add(share.Kind(k), 2*limit)
-			n.usedUp = append(n.usedUp, func() { others.Add(share.Kind(k), -2*limit) })
+			others.Add(fairshare.Kind(k), 2*limit)
+			n.usedUp = append(n.usedUp, func() { others.Add(fairshare.Kind(k), -2*limit) })
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 
 	"lockstep/linearizability/history"
 	"lockstep/nodes/group/raftwire"
-	"lockstep/sim/gate"
+	"lockstep/sim/sandbox"
 )
 
 const (
@@ -42,7 +42,7 @@ func (n *node) beginStop() {
 }
 
 // timeStop starts the node's stop timeout. It does not include the time in which the Redis gateway finishes its commands.
-func (n *node) timeStop(g *gate.Gate) {
+func (n *node) timeStop(g *sandbox.Gate) {
 	w := n.world
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -55,7 +55,7 @@ func (n *node) timeStop(g *gate.Gate) {
 }
 
 // checkStop judges the stop of a process, unless that has crashed in the meantime.
-func (n *node) checkStop(g *gate.Gate, err error) {
+func (n *node) checkStop(g *sandbox.Gate, err error) {
 	w := n.world
 	w.mu.Lock()
 	defer w.mu.Unlock()

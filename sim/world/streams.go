@@ -14,8 +14,8 @@ import (
 	"lockstep/chaos/fault"
 	"lockstep/chaos/random"
 	"lockstep/linearizability/history"
-	"lockstep/sim/gate"
-	"lockstep/sim/inside"
+	"lockstep/sim/monitors"
+	"lockstep/sim/sandbox"
 	"lockstep/transport"
 )
 
@@ -56,7 +56,7 @@ func (m *faultyNetwork) Dial(ctx context.Context, address string) (transport.Con
 
 func (m *faultyNetwork) conn(c transport.Conn, dialed string) transport.Conn {
 	peer, _, _ := strings.Cut(c.Peer().Address, ":")
-	end := inside.StreamEnd{Host: m.host, Peer: m.net.names[peer], PeerIdentity: c.Peer(), Process: m.process, Conn: m.world.serials.Add(1)}
+	end := monitors.StreamEnd{Host: m.host, Peer: m.net.names[peer], PeerIdentity: c.Peer(), Process: m.process, Conn: m.world.serials.Add(1)}
 	end.Dialed = dialed
 	end.Closed = c.Context().Done()
 	w := m.world
@@ -84,7 +84,7 @@ type faultyConn struct {
 	net   *network
 	worse *fault.LinkQuality // of the way to the peer
 	world *World
-	end   inside.StreamEnd // what all its streams have in common
+	end   monitors.StreamEnd // what all its streams have in common
 }
 
 func (c *faultyConn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
@@ -122,7 +122,7 @@ func (c *faultyConn) faulty(s transport.Stream) transport.Stream {
 	return &faultyStream{Stream: s, conn: c, weight: random.Pick(c.net.chance, 0, 0, 1, 3)}
 }
 
-func (c *faultyConn) Park(ready func()) bool { return gate.Park(c.Conn, ready) }
+func (c *faultyConn) Park(ready func()) bool { return sandbox.Park(c.Conn, ready) }
 
 // breaks draws whether a write breaks its stream, and after how many of its bytes.
 func (c *faultyConn) breaks(size int) (int, bool) {
@@ -153,12 +153,12 @@ func (c *faultyConn) mayStall() bool {
 // tappedStream shows the monitors what a process writes and reads.
 type tappedStream struct {
 	transport.Stream
-	tap *inside.Tap
+	tap *monitors.Tap
 	// unwritten counts the bytes that the tap has seen, but the stream has not taken. A writer that goes on repeats them.
 	unwritten int
 }
 
-func (s *tappedStream) Park(ready func()) bool { return gate.Park(s.Stream, ready) }
+func (s *tappedStream) Park(ready func()) bool { return sandbox.Park(s.Stream, ready) }
 
 func (s *tappedStream) Write(p []byte) (int, error) {
 	s.tap.Sending(p[min(s.unwritten, len(p)):])
@@ -170,7 +170,7 @@ func (s *tappedStream) Write(p []byte) (int, error) {
 func (s *tappedStream) TryWrite(p []byte) bool {
 	s.tap.Sending(p[min(s.unwritten, len(p)):])
 	s.unwritten = max(s.unwritten, len(p))
-	if !gate.TryWrite(s.Stream, p) {
+	if !sandbox.TryWrite(s.Stream, p) {
 		return false
 	}
 	s.unwritten -= len(p)
@@ -197,14 +197,14 @@ func (s *faultyStream) Reset() {
 	s.Stream.Reset()
 }
 
-func (s *faultyStream) Park(ready func()) bool { return gate.Park(s.Stream, ready) }
+func (s *faultyStream) Park(ready func()) bool { return sandbox.Park(s.Stream, ready) }
 
 // TryWrite leaves half of all writes to Write, which may be delayed, and all of them while streams break.
 func (s *faultyStream) TryWrite(p []byte) bool {
 	s.conn.net.mu.Lock()
 	eager := s.conn.worse.Reset == 0 && s.conn.net.chance.IntN(2) == 0
 	s.conn.net.mu.Unlock()
-	return eager && gate.TryWrite(s.Stream, p)
+	return eager && sandbox.TryWrite(s.Stream, p)
 }
 
 func (s *faultyStream) Read(p []byte) (int, error) {
@@ -239,7 +239,7 @@ type snapshotStream struct {
 	reported time.Duration
 }
 
-func (s *snapshotStream) Park(ready func()) bool { return gate.Park(s.Stream, ready) }
+func (s *snapshotStream) Park(ready func()) bool { return sandbox.Park(s.Stream, ready) }
 
 func (s *snapshotStream) Read(p []byte) (int, error) {
 	n, err := s.Stream.Read(p)

@@ -6,12 +6,12 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/sim/clock"
-	"lockstep/sim/inside"
+	"lockstep/sim/monitors"
 	"lockstep/transport"
+	"lockstep/transport/authn"
 	"lockstep/transport/certs"
-	"lockstep/transport/choice"
 	"lockstep/transport/quic"
-	"lockstep/transport/secure"
+	"lockstep/transport/quictcp"
 	"lockstep/transport/simnet"
 	"lockstep/transport/simnet/datagrams"
 	"lockstep/transport/tcp"
@@ -34,7 +34,7 @@ type host struct {
 	credentials *certs.Credentials
 	present     io.Closer
 	// monitor checks present.
-	monitor *inside.Transport
+	monitor *monitors.Transport
 	// paused says that the process is paused, and resumed is when it last was, on its own clock.
 	paused  bool
 	resumed time.Time
@@ -79,13 +79,13 @@ func (h *host) transport() transport.Network {
 	if s.Transport == plan.Plain {
 		return h.overTCP(simnet.Trusting())
 	}
-	security := secure.New(secure.Deps{Credentials: func() *certs.Credentials { return own }, Logger: h.world.deps.Logger})
+	security := authn.New(authn.Deps{Credentials: func() *certs.Credentials { return own }, Logger: h.world.deps.Logger})
 	if s.Transport == plan.TCP {
 		return h.overTCP(tcp.TLS(security))
 	}
-	net, err := choice.New(
-		choice.Config{Dial: transport.Name(s.Transport.String()), QUIC: quicConfig(s), TCP: tcpConfig(s)},
-		choice.Deps{Auth: security, UDP: h.udp.Sockets, TCP: h.tcp.Sockets()},
+	net, err := quictcp.New(
+		quictcp.Config{Dial: transport.Name(s.Transport.String()), QUIC: quicConfig(s), TCP: tcpConfig(s)},
+		quictcp.Deps{Auth: security, UDP: h.udp.Sockets, TCP: h.tcp.Sockets()},
 	)
 	if err != nil {
 		panic("world: invalid transport settings: " + err.Error()) // the bounds of the settings prevent this

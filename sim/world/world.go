@@ -23,7 +23,7 @@ import (
 	"lockstep/nodes/splitbrain"
 	"lockstep/sim/clock"
 	"lockstep/sim/disk"
-	"lockstep/sim/inside"
+	"lockstep/sim/monitors"
 	"lockstep/sim/tunable"
 )
 
@@ -34,7 +34,7 @@ type Deps struct {
 	// Clock is the world's time.
 	Clock *clock.True
 	// Inside checks what only the inside of the cluster shows.
-	Inside *inside.Checker
+	Inside *monitors.Checker
 	// Logger receives the logs of nodes and clients.
 	Logger *slog.Logger
 }
@@ -47,7 +47,7 @@ type common struct {
 	clusters []*World
 	// record records the events of no particular cluster. transports checks the transports of all processes.
 	record     history.Recorder
-	transports *inside.Checker
+	transports *monitors.Checker
 	// resources are the resources that the locks protect. They are outside the cluster.
 	resources *workload.Guarded
 	board     workload.Memory

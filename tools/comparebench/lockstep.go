@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 
 	"lockstep/client"
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 	"lockstep/transport"
 	"lockstep/transport/clocks/system"
 )
@@ -42,7 +42,7 @@ func (c *lockstepCluster) ready(ctx context.Context) error {
 }
 
 func (c *lockstepCluster) dial(ctx context.Context) (connection, error) {
-	layout := launch.Layout{Root: c.data}
+	layout := localcluster.Layout{Root: c.data}
 	plan, err := layout.Plan()
 	if err != nil {
 		return nil, err

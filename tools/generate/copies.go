@@ -203,7 +203,7 @@ func (p *goPackage) assignment(target, value string, from, to types.Type) string
 	return fmt.Sprintf("%s = %s(%s)", target, p.typeName(to), value)
 }
 
-// frames writes the functions of package wire that take a command from a frame, and that put a result into one.
+// frames writes the functions of package protoconv that take a command from a frame, and that put a result into one.
 func (p *goPackage) frames(engine *goPackage) {
 	var commands, answers source
 	p.eachBody("ClientFrame", engine, "command", func(field string, message, command types.Type) {

@@ -43,8 +43,8 @@ func TestFieldWithTwoTypesIsRefused(t *testing.T) {
 func TestMistakesAreRefused(t *testing.T) {
 	testenv.Slow(t, "compiles programs")
 	dirs := []string{
-		"api/lockstep/v1", "client", "client/admin", "client/inspect", "engine", "engine/mode", "engine/logtime", "engine/queue", "engine/rights",
-		"api/routes", "nodes/wire",
+		"api/lockstep/v1", "client", "client/admin", "client/inspect", "engine", "engine/mode", "engine/logtime", "engine/queue", "engine/authz",
+		"api/routes", "nodes/protoconv",
 	}
 	for name, c := range map[string]struct{ file, old, new, want string }{
 		"field without a source":    {"client/info.go", "Member struct {", "Member struct {\nZone string", "no source for the field Zone"},

@@ -26,12 +26,12 @@ generate-check: generate ## fail if the generated code is stale
 	@git diff --exit-code --stat -- api '*.gen.go' && [ -z "$$(git ls-files --others --exclude-standard -- api '*.gen.go')" ] || \
 	  { echo 'generated code is stale: commit the output of make generate'; exit 1; }
 
-page: gateway/page/node_modules/.package-lock.json $(BUF) ## format, type-check and bundle the web UI
-	$(BUF) generate --template gateway/page/buf.gen.yaml
-	cd gateway/page && npx prettier --log-level warn --write build.mjs src test '!src/gen' && npx tsc && node build.mjs
+page: gateway/webui/node_modules/.package-lock.json $(BUF) ## format, type-check and bundle the web UI
+	$(BUF) generate --template gateway/webui/buf.gen.yaml
+	cd gateway/webui && npx prettier --log-level warn --write build.mjs src test '!src/gen' && npx tsc && node build.mjs
 
 page-check: page ## fail if the web UI bundle is stale
-	@git diff --exit-code --stat -- gateway/page || { echo 'the web UI bundle is stale: commit the output of make page'; exit 1; }
+	@git diff --exit-code --stat -- gateway/webui || { echo 'the web UI bundle is stale: commit the output of make page'; exit 1; }
 
 windows: ## check that the Go client compiles for Windows
 	GOOS=windows $(GO) build -gcflags='all=-N -l -dwarf=false' $(filter-out %/clienttest,$(shell $(GO) list ./client/...))

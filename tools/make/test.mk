@@ -100,8 +100,8 @@ kubernetes: service $(KUBERNETES)/bin/kube-apiserver ## test the Helm chart on a
 	@rm -rf "$$LOCKSTEP_E2E_KUBERNETES"
 	@$(E2E) -parallel 3 -exec '$(abspath e2e/kubernetes/testdata/control-plane.sh)' ./e2e/kubernetes | $(REPORT)
 
-browser: service gateway/page/node_modules/.package-lock.json ## test the web UI in headless Chromium
-	cd gateway/page && node --test --test-concurrency=1 --test-reporter=spec test/*.test.mjs
+browser: service gateway/webui/node_modules/.package-lock.json ## test the web UI in headless Chromium
+	cd gateway/webui && node --test --test-concurrency=1 --test-reporter=spec test/*.test.mjs
 
-screenshots: service gateway/page/node_modules/.package-lock.json ## save screenshots of the web UI in bin/screenshots
-	cd gateway/page && node test/screenshots.mjs '$(abspath $(BIN))/screenshots'
+screenshots: service gateway/webui/node_modules/.package-lock.json ## save screenshots of the web UI in bin/screenshots
+	cd gateway/webui && node test/screenshots.mjs '$(abspath $(BIN))/screenshots'

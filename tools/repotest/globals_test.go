@@ -20,7 +20,7 @@ import (
 func TestNoClientStateInPackageVariables(t *testing.T) {
 	chdirToRoot(t)
 	roots := []string{
-		"client", "transport", "internal/clientconfig", "internal/configfile", "internal/point", "internal/traffic",
+		"client", "transport", "internal/clientconfig", "internal/configfile", "internal/logpos", "internal/clienthooks",
 	}
 	for _, root := range roots {
 		require.NoError(t, filepath.WalkDir(root, func(file string, _ fs.DirEntry, err error) error {

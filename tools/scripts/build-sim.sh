@@ -24,8 +24,8 @@ case $kind in
     "${weave[@]}" --runtime "$("$GO" env GOROOT)"
     flags=(-overlay "$overlay" -tags probes,wazero)
     # `go test -c` cannot report progress, so compile the dependencies first.
-    tools/scripts/compile.sh 'the native simulation' "$GO" build -v "${flags[@]}" ./sim/program
-    "$GO" test -c -vet=off "${flags[@]}" -o "$out/world.test" ./sim/program
+    tools/scripts/compile.sh 'the native simulation' "$GO" build -v "${flags[@]}" ./sim/runner
+    "$GO" test -c -vet=off "${flags[@]}" -o "$out/world.test" ./sim/runner
     ;;
   node)
     "${weave[@]}"

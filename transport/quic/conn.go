@@ -10,7 +10,7 @@ import (
 	quicgo "github.com/quic-go/quic-go"
 
 	"lockstep/transport"
-	"lockstep/transport/secure"
+	"lockstep/transport/authn"
 )
 
 // conn is a connection to a verified peer.
@@ -28,7 +28,7 @@ type conn struct {
 var _ transport.Conn = (*conn)(nil)
 
 // newConn wraps a connection whose peer is verified.
-func (n *Network) newConn(quicConn *quicgo.Conn, peer *secure.Verified) (*conn, error) {
+func (n *Network) newConn(quicConn *quicgo.Conn, peer *authn.Verified) (*conn, error) {
 	c := &conn{
 		quic: quicConn, incoming: make(chan *stream), announced: make(chan struct{}, maxAnnounced), backlogs: &n.backlogs, peer: peer.Peer,
 	}

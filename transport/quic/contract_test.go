@@ -10,10 +10,10 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/transport/authn"
 	"lockstep/transport/certs"
 	"lockstep/transport/certs/certstest"
 	"lockstep/transport/quic"
-	"lockstep/transport/secure"
 	"lockstep/transport/transporttest"
 )
 
@@ -104,7 +104,7 @@ func newNetwork(tb testing.TB, cfg quic.Config, sockets quic.Sockets, credential
 	tb.Helper()
 	n, err := quic.New(cfg, quic.Deps{
 		Sockets: sockets,
-		Auth:    secure.Fixed(credentials),
+		Auth:    authn.Fixed(credentials),
 	})
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, n.Close()) })

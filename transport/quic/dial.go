@@ -11,9 +11,9 @@ import (
 	quicgo "github.com/quic-go/quic-go"
 
 	"lockstep/transport"
+	"lockstep/transport/authn"
 	"lockstep/transport/certs"
-	"lockstep/transport/race"
-	"lockstep/transport/secure"
+	"lockstep/transport/happyeyeballs"
 )
 
 // greeting is the byte that the accepting side sends once it has verified the dialer.
@@ -22,10 +22,10 @@ const greeting = 1
 // Dial implements transport.Network. If the host is a name, it resolves the name, and connects to the
 // address that answers first.
 func (n *Network) Dial(ctx context.Context, address string) (transport.Conn, error) {
-	return race.Dial(ctx, n.deps.Resolver, address, n.dialOne)
+	return happyeyeballs.Dial(ctx, n.deps.Resolver, address, n.dialOne)
 }
 
-// dialOne is a race.Attempt.
+// dialOne is a happyeyeballs.Attempt.
 func (n *Network) dialOne(ctx context.Context, to netip.AddrPort, label string) (transport.Conn, error) {
 	from, err := n.dialSocket()
 	if err != nil {
@@ -41,11 +41,11 @@ func (n *Network) dialOne(ctx context.Context, to netip.AddrPort, label string) 
 	case errors.Is(err, quicgo.ErrTransportClosed):
 		return nil, fmt.Errorf("%w: network", transport.ErrClosed)
 	}
-	return nil, secure.At(label, dialError(own, err))
+	return nil, authn.At(label, dialError(own, err))
 }
 
 func (n *Network) handshake(ctx context.Context, from *socket, to netip.AddrPort, own *certs.Credentials) (*conn, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, n.cfg.HandshakeTimeout, secure.ErrNoAnswer)
+	ctx, cancel := context.WithTimeoutCause(ctx, n.cfg.HandshakeTimeout, authn.ErrNoAnswer)
 	defer cancel()
 	quicConn, err := from.quic.Dial(ctx, net.UDPAddrFromAddrPort(to), own.ClientTLS(Protocol), n.cfg.quic())
 	if err != nil {
@@ -56,7 +56,7 @@ func (n *Network) handshake(ctx context.Context, from *socket, to netip.AddrPort
 		return nil, err
 	}
 	var c *conn
-	peer, err := secure.Dialed(own, quicConn.RemoteAddr(), quicConn.ConnectionState().TLS.PeerCertificates)
+	peer, err := authn.Dialed(own, quicConn.RemoteAddr(), quicConn.ConnectionState().TLS.PeerCertificates)
 	if err == nil {
 		c, err = n.newConn(quicConn, peer)
 	}

@@ -9,15 +9,15 @@ import (
 	quicgo "github.com/quic-go/quic-go"
 
 	"lockstep/transport"
+	"lockstep/transport/authn"
 	"lockstep/transport/certs"
-	"lockstep/transport/secure"
 )
 
 // Codes for closing a connection. The reason is sent in addition.
 const (
 	codeClosed  quicgo.ApplicationErrorCode = 0
-	codeRefused                             = quicgo.ApplicationErrorCode(secure.CodeRefused)
-	codeBusy                                = quicgo.ApplicationErrorCode(secure.CodeBusy)
+	codeRefused                             = quicgo.ApplicationErrorCode(authn.CodeRefused)
+	codeBusy                                = quicgo.ApplicationErrorCode(authn.CodeBusy)
 )
 
 // codeWaited is TLS's internal_error. It ends a handshake that has waited in the queue for too long.
@@ -64,25 +64,25 @@ func streamError(operation string, err error) error {
 	return connError(err)
 }
 
-// dialError converts the error of a failed dial for secure.At. own is the certificate that this process showed.
+// dialError converts the error of a failed dial for authn.At. own is the certificate that this process showed.
 func dialError(own *certs.Credentials, err error) error {
 	if refused, is := errors.AsType[*quicgo.TransportError](err); is {
 		switch {
 		case refused.ErrorCode == quicgo.ConnectionRefused, refused.ErrorCode == codeWaited && refused.Remote:
-			return secure.ErrOverloaded
+			return authn.ErrOverloaded
 		case refused.ErrorCode.IsCryptoError() && refused.Remote:
-			return secure.Alerted(own, refused.ErrorCode.Message())
+			return authn.Alerted(own, refused.ErrorCode.Message())
 		case refused.ErrorCode.IsCryptoError():
-			return secure.Rejected(refused)
+			return authn.Rejected(refused)
 		case !refused.Remote && refused.ErrorCode == quicgo.InternalError && refused.ErrorMessage != "":
 			return errors.New(refused.ErrorMessage) // the system did not send the packet, and says why
 		}
 	}
 	if closed, is := errors.AsType[*quicgo.ApplicationError](err); is {
-		return secure.Declined(own, secure.Code(closed.ErrorCode), closed.ErrorMessage)
+		return authn.Declined(own, authn.Code(closed.ErrorCode), closed.ErrorMessage)
 	}
 	if errors.As(err, new(*quicgo.VersionNegotiationError)) {
-		return secure.Rejected(err)
+		return authn.Rejected(err)
 	}
 	return err
 }

@@ -8,8 +8,8 @@ import (
 	quicgo "github.com/quic-go/quic-go"
 
 	"lockstep/transport"
+	"lockstep/transport/authn"
 	"lockstep/transport/internal/accept"
-	"lockstep/transport/secure"
 )
 
 // listener accepts connections after they were greeted.
@@ -79,7 +79,7 @@ func (l *listener) admit(quicConn *quicgo.Conn) {
 	shown := quicConn.ConnectionState().TLS.PeerCertificates
 	peer, err := l.network.deps.Auth.Admit(incomingOf(quicConn.Context()), quicConn.RemoteAddr(), shown)
 	if err != nil {
-		code, reason := secure.Refusal(err)
+		code, reason := authn.Refusal(err)
 		_ = quicConn.CloseWithError(quicgo.ApplicationErrorCode(code), reason)
 		return
 	}
@@ -111,7 +111,7 @@ func (l *listener) admit(quicConn *quicgo.Conn) {
 	l.ready <- c
 }
 
-func (l *listener) greet(quicConn *quicgo.Conn, peer *secure.Verified) (*conn, error) {
+func (l *listener) greet(quicConn *quicgo.Conn, peer *authn.Verified) (*conn, error) {
 	stream, err := quicConn.OpenUniStream()
 	if err != nil {
 		return nil, fmt.Errorf("cannot send the greeting to the dialer: %w", err)

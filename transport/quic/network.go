@@ -15,8 +15,8 @@ import (
 	quicgo "github.com/quic-go/quic-go"
 
 	"lockstep/transport"
-	"lockstep/transport/race"
-	"lockstep/transport/secure"
+	"lockstep/transport/authn"
+	"lockstep/transport/happyeyeballs"
 )
 
 var _ transport.Network = (*Network)(nil)
@@ -28,9 +28,9 @@ type Sockets func(address string) (net.PacketConn, error)
 // Deps are the dependencies of a Network.
 type Deps struct {
 	Sockets Sockets
-	Auth    *secure.Authenticator
+	Auth    *authn.Authenticator
 	// Resolver finds the addresses of names. If nil, the machine's own resolver does. Every Dial asks it.
-	Resolver race.Resolver
+	Resolver happyeyeballs.Resolver
 }
 
 // Network implements transport.Network over the sockets that it opens. The caller must close it.
@@ -79,7 +79,7 @@ var quiet = sync.OnceFunc(func() {
 // Listen implements transport.Network. An address is HOST:PORT. HOST is a host of this machine or
 // empty.
 func (n *Network) Listen(address string) (transport.Listener, error) {
-	if _, _, err := race.Split(address); err != nil {
+	if _, _, err := happyeyeballs.Split(address); err != nil {
 		return nil, err
 	}
 	n.mu.Lock()
@@ -215,7 +215,7 @@ func (n *Network) serverConfig() *quicgo.Config {
 
 // incoming is called with the context of each new connection before its handshake.
 func (n *Network) incoming(ctx context.Context, info *quicgo.ClientInfo) (context.Context, error) {
-	arrival, err := n.deps.Auth.BeginHandshake(ctx, info.RemoteAddr, info.AddrVerified, secure.WeightQUIC)
+	arrival, err := n.deps.Auth.BeginHandshake(ctx, info.RemoteAddr, info.AddrVerified, authn.WeightQUIC)
 	if err != nil {
 		return nil, err
 	}
@@ -225,8 +225,8 @@ func (n *Network) incoming(ctx context.Context, info *quicgo.ClientInfo) (contex
 // incomingKey is the key of the arrival in the context of an incoming connection.
 type incomingKey struct{}
 
-func incomingOf(ctx context.Context) *secure.Incoming {
-	return ctx.Value(incomingKey{}).(*secure.Incoming)
+func incomingOf(ctx context.Context) *authn.Incoming {
+	return ctx.Value(incomingKey{}).(*authn.Incoming)
 }
 
 // track registers a connection until it ends. It returns false if the network is closed.

@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/transport"
+	"lockstep/transport/authn"
 	"lockstep/transport/certs"
 	"lockstep/transport/certs/certstest"
 	"lockstep/transport/quic"
-	"lockstep/transport/secure"
 )
 
 const patience = 20 * time.Second
@@ -99,7 +99,7 @@ func TestCertificatesAreRefusedEarlyWhenThereAreManyHandshakes(t *testing.T) {
 	credentials, err := certs.Load(home.Bundle, pair, func() time.Time { return clockwork.NewRealClock().Now().Add(30 * time.Minute) })
 	require.NoError(t, err)
 	refused := make(chan error, 1)
-	gate := secure.New(secure.Deps{
+	gate := authn.New(authn.Deps{
 		Credentials: func() *certs.Credentials { return credentials }, Clock: clockwork.NewFakeClock(),
 		Refused: func(remote string, why error) {
 			assert.Contains(t, remote, "127.0.0.1:")
@@ -111,7 +111,7 @@ func TestCertificatesAreRefusedEarlyWhenThereAreManyHandshakes(t *testing.T) {
 	t.Cleanup(func() { server.Close() })
 	listener := listen(t, server, "127.0.0.1:0")
 	for !gate.Overloaded() {
-		_, err := gate.BeginHandshake(t.Context(), &net.UDPAddr{}, false /* verified */, secure.WeightQUIC)
+		_, err := gate.BeginHandshake(t.Context(), &net.UDPAddr{}, false /* verified */, authn.WeightQUIC)
 		require.NoError(t, err)
 	}
 	short, err := home.IssueClient("alice", certstest.For(time.Minute))

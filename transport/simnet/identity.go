@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/transport"
-	"lockstep/transport/secure"
+	"lockstep/transport/authn"
 	"lockstep/transport/tcp"
 )
 
@@ -61,7 +61,7 @@ func (trusting) Server(_ context.Context, socket net.Conn) (tcp.Secured, error) 
 	here, there := socket.LocalAddr().(endpoint), socket.RemoteAddr().(endpoint)
 	for _, who := range []Identity{here.who, there.who} {
 		if who.Untrusted {
-			return tcp.Secured{}, secure.Rejected(fmt.Errorf("%s has a certificate from an unknown authority", who.Principal))
+			return tcp.Secured{}, authn.Rejected(fmt.Errorf("%s has a certificate from an unknown authority", who.Principal))
 		}
 	}
 	who, address := there.who, strings.TrimSuffix(there.String(), ":"+dialingPort)

@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"lockstep/transport/clocks"
-	"lockstep/transport/simnet/agenda"
+	"lockstep/transport/simnet/eventqueue"
 )
 
 // Net is a network of hosts. All methods may be called from any goroutine.
@@ -25,7 +25,7 @@ type Net struct {
 	allLinks  []*link
 	sockets   []*socket // those that have not ended, the oldest first
 	lastConn  uint64
-	agenda    *agenda.Agenda[*segment]
+	agenda    *eventqueue.Agenda[*segment]
 	spare     []*segment // for reuse
 	tally     Tally
 }
@@ -43,7 +43,7 @@ func NewWith(deps Deps, cfg Config) *Net {
 		panic(err)
 	}
 	n := &Net{deps: deps, cfg: cfg, hosts: map[string]*Host{}, byAddress: map[string]*Host{}, links: map[ends]*link{}}
-	n.agenda = agenda.New(deps.Mono, &n.mu, n.begin)
+	n.agenda = eventqueue.New(deps.Mono, &n.mu, n.begin)
 	return n
 }
 

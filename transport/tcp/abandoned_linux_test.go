@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/transport/secure"
+	"lockstep/transport/authn"
 )
 
 func TestNoHandshakeForADialerThatHasLeft(t *testing.T) {
@@ -23,6 +23,6 @@ func TestNoHandshakeForADialerThatHasLeft(t *testing.T) {
 	require.False(t, abandoned(near))
 	far.Close()
 	require.Eventually(t, func() bool { return abandoned(near) }, time.Minute, time.Millisecond)
-	_, err = TLS(secure.Fixed(nil)).Server(t.Context(), newSocket(near))
+	_, err = TLS(authn.Fixed(nil)).Server(t.Context(), newSocket(near))
 	require.ErrorIs(t, err, errGone)
 }

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"lockstep/internal/ratelimit"
-	"lockstep/transport/secure"
+	"lockstep/transport/authn"
 )
 
 const (
@@ -32,7 +32,7 @@ type accepted struct {
 // socket counts a new connection. It closes an older one of an unknown peer if there is no room.
 func (a *accepted) socket(raw net.Conn) *socket {
 	s := newSocket(raw)
-	s.table, s.host = a, secure.HostOf(raw.RemoteAddr())
+	s.table, s.host = a, authn.HostOf(raw.RemoteAddr())
 	a.mu.Lock()
 	free := a.limit - int(a.known.All)
 	evicted := a.unknown.Enter(s, s.host, min(maxUnknown, free))
@@ -52,7 +52,7 @@ func (a *accepted) move(s *socket) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.unknown.Leave(s) {
-		s.host = secure.HostOf(s.RemoteAddr())
+		s.host = authn.HostOf(s.RemoteAddr())
 		a.unknown.Enter(s, s.host, maxUnknown) // it has just made room
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/transport/authn"
 	"lockstep/transport/certs"
 	"lockstep/transport/certs/certstest"
-	"lockstep/transport/secure"
 	"lockstep/transport/tcp"
 	"lockstep/transport/transporttest"
 )
@@ -111,7 +111,7 @@ func (v *valve) pump(to, from net.Conn) {
 func newNetwork(tb testing.TB, cfg tcp.Config, sockets tcp.Sockets, own *certs.Credentials) *tcp.Network {
 	tb.Helper()
 	n, err := tcp.New(cfg, tcp.Deps{
-		Sockets: sockets, Security: tcp.TLS(secure.Fixed(own)), Clock: clockwork.NewRealClock(), Resolver: net.DefaultResolver,
+		Sockets: sockets, Security: tcp.TLS(authn.Fixed(own)), Clock: clockwork.NewRealClock(), Resolver: net.DefaultResolver,
 	})
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, n.Close()) })

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/transport/secure"
+	"lockstep/transport/authn"
 )
 
 const (
@@ -33,7 +33,7 @@ func gatewayConfig(cfg *tls.Config, protocols ...string) *tls.Config {
 	return cfg
 }
 
-// gatewayConn returns the connection for a secure.GatewayConn, after the handshake.
+// gatewayConn returns the connection for a authn.GatewayConn, after the handshake.
 func gatewayConn(conn *tls.Conn, below *limitedConn) net.Conn {
 	if s, is := below.Conn.(*socket); is {
 		below.Conn = blocking{s} // nothing is queued: the peer has answered all that was written
@@ -57,9 +57,9 @@ type decrypted struct {
 	reader renewing
 }
 
-// Keep implements secure.Keeper.
+// Keep implements authn.Keeper.
 func (d decrypted) Keep() {
-	if below, is := d.reader.below.Conn.(secure.Keeper); is {
+	if below, is := d.reader.below.Conn.(authn.Keeper); is {
 		below.Keep()
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/transport/secure"
+	"lockstep/transport/authn"
 )
 
 func TestFloodsOfUselessFramesEndTheConnection(t *testing.T) {
@@ -175,7 +175,7 @@ func TestHealthChecksBeginNoHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		far.Close()
-		_, err := arrive(t.Context(), secure.Fixed(nil), newSocket(near))
+		_, err := arrive(t.Context(), authn.Fixed(nil), newSocket(near))
 		require.ErrorIs(t, err, io.EOF)
 	})
 }

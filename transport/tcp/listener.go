@@ -13,9 +13,9 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"lockstep/transport"
+	"lockstep/transport/authn"
 	"lockstep/transport/clocks"
 	"lockstep/transport/internal/accept"
-	"lockstep/transport/secure"
 )
 
 // listener accepts connections after they were greeted.
@@ -110,7 +110,7 @@ func arriving(ctx context.Context, from net.Listener, clock clockwork.Clock) ite
 // admit authenticates and greets a peer. Security bounds how many do this at once.
 func (l *listener) admit(s *socket) {
 	n := l.network
-	ctx, cancel := clocks.WithTimeout(l.ctx, n.deps.Clock, n.cfg.HandshakeTimeout, secure.ErrNoAnswer)
+	ctx, cancel := clocks.WithTimeout(l.ctx, n.deps.Clock, n.cfg.HandshakeTimeout, authn.ErrNoAnswer)
 	defer cancel()
 	keep := context.AfterFunc(ctx, func() { _ = s.Close() })
 	if s.readProxyHeader(n.cfg.Proxies, n.deps.Refused) != nil {

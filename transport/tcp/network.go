@@ -14,9 +14,9 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"lockstep/transport"
+	"lockstep/transport/authn"
 	"lockstep/transport/clocks"
-	"lockstep/transport/race"
-	"lockstep/transport/secure"
+	"lockstep/transport/happyeyeballs"
 )
 
 // Sockets opens TCP sockets. System is the implementation for production.
@@ -52,7 +52,7 @@ type Deps struct {
 	// Clock is the clock of all timeouts, and of the deadlines of streams.
 	Clock clockwork.Clock
 	// Resolver finds the addresses of names. Every Dial asks it. If it is nil, Sockets gets each address as it is.
-	Resolver race.Resolver
+	Resolver happyeyeballs.Resolver
 	// Full, if not nil, is called when a socket is refused or evicted because of Config.MaxSockets. It must return quickly.
 	Full func()
 	// Refused, if not nil, is told of a proxy that has sent no valid header. It must return quickly.
@@ -92,13 +92,13 @@ func (n *Network) Dial(ctx context.Context, address string) (transport.Conn, err
 	if n.deps.Resolver == nil {
 		return n.dialOne(ctx, address, address)
 	}
-	return race.Dial(ctx, n.deps.Resolver, address, func(ctx context.Context, to netip.AddrPort, label string) (transport.Conn, error) {
+	return happyeyeballs.Dial(ctx, n.deps.Resolver, address, func(ctx context.Context, to netip.AddrPort, label string) (transport.Conn, error) {
 		return n.dialOne(ctx, to.String(), label)
 	})
 }
 
 func (n *Network) dialOne(ctx context.Context, to, label string) (transport.Conn, error) {
-	limited, cancel := clocks.WithTimeout(ctx, n.deps.Clock, n.cfg.HandshakeTimeout, secure.ErrNoAnswer)
+	limited, cancel := clocks.WithTimeout(ctx, n.deps.Clock, n.cfg.HandshakeTimeout, authn.ErrNoAnswer)
 	defer cancel()
 	c, err := n.connect(limited, to)
 	switch {
@@ -107,7 +107,7 @@ func (n *Network) dialOne(ctx context.Context, to, label string) (transport.Conn
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("transport: dial %s: %w", label, context.Cause(ctx))
 	case limited.Err() != nil:
-		err = secure.ErrNoAnswer
+		err = authn.ErrNoAnswer
 	case errors.Is(err, errNetworkClosed), errors.Is(err, transport.ErrAddress):
 		return nil, err
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
@@ -116,7 +116,7 @@ func (n *Network) dialOne(ctx context.Context, to, label string) (transport.Conn
 	if failed, is := err.(*net.OpError); is { //nolint:errorlint // only its own text repeats the address
 		err = failed.Err
 	}
-	return nil, secure.At(label, err)
+	return nil, authn.At(label, err)
 }
 
 // connect returns when the listener has greeted.
@@ -137,7 +137,7 @@ func (n *Network) connect(ctx context.Context, to string) (*conn, error) {
 		err = context.Cause(ctx)
 	}
 	if closed, is := errors.AsType[*transport.CloseError](err); is {
-		err = &secure.DialError{Kind: transport.ErrBusy, Why: errors.New(closed.Reason)}
+		err = &authn.DialError{Kind: transport.ErrBusy, Why: errors.New(closed.Reason)}
 	}
 	if err != nil {
 		c.cancel(err)

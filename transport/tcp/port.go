@@ -11,8 +11,8 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"lockstep/transport/authn"
 	"lockstep/transport/clocks"
-	"lockstep/transport/secure"
 )
 
 // beginsTLS is the first byte that a client of TLS sends (RFC 8446, section 5.1).
@@ -45,10 +45,10 @@ type PortConfig struct {
 
 // PortDeps are the dependencies of such a port.
 type PortDeps struct {
-	Auth  *secure.Authenticator
+	Auth  *authn.Authenticator
 	Clock clockwork.Clock
 	// Serve takes each connection over, and must close it.
-	Serve func(*secure.GatewayConn)
+	Serve func(*authn.GatewayConn)
 	// Refusal returns what the port sends to a peer without TLS that it refuses.
 	Refusal func(why error) string
 	// Full is as in Deps.
@@ -100,7 +100,7 @@ func (p *port) admit(ctx context.Context, s *socket) {
 
 // firstByte waits until the client speaks.
 func (p *port) firstByte(s *socket) (byte, error) {
-	timer := p.Clock.AfterFunc(secure.AuthTimeout, func() { _ = s.Close() })
+	timer := p.Clock.AfterFunc(authn.AuthTimeout, func() { _ = s.Close() })
 	defer timer.Stop()
 	if err := s.readProxyHeader(p.Proxies, p.Auth.Report); err != nil {
 		return 0, err
@@ -115,7 +115,7 @@ func (p *port) firstByte(s *socket) (byte, error) {
 func (p *port) inside(s *socket) bool { return len(p.From) == 0 || within(p.From, s.RemoteAddr()) }
 
 // refuse reads on until the peer closes, or the GatewayConn's time is up. Unread bytes would cause a reset, which discards the answer.
-func (p *port) refuse(v *secure.GatewayConn, s *socket, why error) {
+func (p *port) refuse(v *authn.GatewayConn, s *socket, why error) {
 	defer v.Close()
 	v.Report(why)
 	_, _ = io.WriteString(v, p.Refusal(why))
@@ -125,7 +125,7 @@ func (p *port) refuse(v *secure.GatewayConn, s *socket, why error) {
 
 // handshake passes the connection to Serve if TLS succeeds.
 func (p *port) handshake(ctx context.Context, socket net.Conn) error {
-	ctx, cancel := clocks.WithTimeout(ctx, p.Clock, p.HandshakeTimeout, secure.ErrNoAnswer)
+	ctx, cancel := clocks.WithTimeout(ctx, p.Clock, p.HandshakeTimeout, authn.ErrNoAnswer)
 	defer cancel()
 	incoming, err := arrive(ctx, p.Auth, socket)
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/transport/authn"
 	"lockstep/transport/certs/certstest"
-	"lockstep/transport/proxy"
-	"lockstep/transport/secure"
+	"lockstep/transport/proxyproto"
 	"lockstep/transport/tcp"
 )
 
@@ -47,8 +47,8 @@ func echoPort(t *testing.T, cfg tcp.PortConfig) (pipes, *tls.Config) {
 	t.Cleanup(func() { listener.Close() })
 	cfg.MaxSockets, cfg.HandshakeTimeout = 2, time.Second
 	go tcp.ServePort(listener, cfg, tcp.PortDeps{
-		Auth: secure.Fixed(home.Node(t, "n1")), Clock: clockwork.NewRealClock(), Refusal: error.Error,
-		Serve: func(v *secure.GatewayConn) {
+		Auth: authn.Fixed(home.Node(t, "n1")), Clock: clockwork.NewRealClock(), Refusal: error.Error,
+		Serve: func(v *authn.GatewayConn) {
 			defer v.Close()
 			peer, _ := v.CertificatePeer()
 			first, _ := io.ReadAll(io.LimitReader(v, 1))
@@ -130,7 +130,7 @@ func TestPortClosesRefusedConnections(t *testing.T) {
 		listener, _ := echoPort(t, tcp.PortConfig{})
 		near := listener.dial()
 		go func() { _, _ = io.Copy(io.Discard, near) }()
-		require.NoError(t, near.SetWriteDeadline(clockwork.NewRealClock().Now().Add(secure.AuthTimeout/2)))
+		require.NoError(t, near.SetWriteDeadline(clockwork.NewRealClock().Now().Add(authn.AuthTimeout/2)))
 		_, err := near.Write(make([]byte, 1<<20))
 		require.ErrorIs(t, err, io.ErrClosedPipe)
 	})
@@ -142,8 +142,8 @@ func TestPortRefusesACertificateWithoutItsKey(t *testing.T) {
 		home, listener := certstest.New(t), make(pipes)
 		defer listener.Close()
 		go tcp.ServePort(listener, tcp.PortConfig{MaxSockets: 2, HandshakeTimeout: time.Second}, tcp.PortDeps{
-			Auth: secure.Fixed(home.Node(t, "n1")), Clock: clockwork.NewRealClock(),
-			Serve: func(v *secure.GatewayConn) {
+			Auth: authn.Fixed(home.Node(t, "n1")), Clock: clockwork.NewRealClock(),
+			Serve: func(v *authn.GatewayConn) {
 				defer v.Close()
 				peer, _ := v.CertificatePeer()
 				t.Errorf("the port serves %q", peer.Principal)
@@ -175,7 +175,7 @@ func TestOnlyTrustedProxiesNameTheirClients(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				proxies := tcp.Proxies{From: networks(c.proxies), ReadHeader: proxy.ReadHeader}
+				proxies := tcp.Proxies{From: networks(c.proxies), ReadHeader: proxyproto.ReadHeader}
 				listener, _ := echoPort(t, tcp.PortConfig{Plain: true, From: networks("192.0.2.0/24"), Proxies: proxies})
 				conn := listener.dial()
 				go func() { _, _ = io.WriteString(conn, c.header+"*") }()

@@ -5,7 +5,7 @@ import (
 	"net"
 	"net/netip"
 
-	"lockstep/transport/race"
+	"lockstep/transport/happyeyeballs"
 )
 
 // System opens TCP sockets of the machine.
@@ -21,7 +21,7 @@ const noKeepAlives = -1
 
 // Listen implements Sockets. An address is HOST:PORT. HOST is a host of this machine or empty.
 func (System) Listen(address string) (net.Listener, error) {
-	if _, _, err := race.Split(address); err != nil {
+	if _, _, err := happyeyeballs.Split(address); err != nil {
 		return nil, err
 	}
 	cfg := net.ListenConfig{KeepAlive: noKeepAlives}

@@ -10,15 +10,15 @@ import (
 	"sync/atomic"
 
 	"lockstep/transport"
+	"lockstep/transport/authn"
 	"lockstep/transport/certs"
-	"lockstep/transport/secure"
 )
 
 // Protocol is the application protocol that TLS negotiates (ALPN). Its version changes only when the frames change.
 const Protocol = "lockstep-tcp/1"
 
 const (
-	// admitted is the verdict on a dialer that is accepted. Any other verdict is a secure.Code, followed by the reason.
+	// admitted is the verdict on a dialer that is accepted. Any other verdict is a authn.Code, followed by the reason.
 	admitted = 0
 	// alertOverloaded ends a handshake that exceeds the limit. It is TLS's internal_error, as with QUIC.
 	alertOverloaded tls.AlertError = 80 //nolint:errname // it is a number of the protocol
@@ -35,10 +35,10 @@ var overloadedRecord = []byte{21, 3, 3, 0, 2, 2, byte(alertOverloaded)}
 //
 // A client completes such a handshake before the server has checked the client's certificate. So the server follows the
 // handshake with its verdict, and the client waits for it. Otherwise a refusal would look like a lost connection.
-func TLS(auth *secure.Authenticator) Security { return mutualTLS{auth, new(atomic.Pointer[serving])} }
+func TLS(auth *authn.Authenticator) Security { return mutualTLS{auth, new(atomic.Pointer[serving])} }
 
 type mutualTLS struct {
-	auth *secure.Authenticator
+	auth *authn.Authenticator
 	last *atomic.Pointer[serving]
 }
 
@@ -83,11 +83,11 @@ func (m mutualTLS) Client(_ context.Context, socket net.Conn) (Secured, error) {
 	}
 	if verdict[0] != admitted {
 		reason, _ := io.ReadAll(io.LimitReader(conn, transport.MaxCloseReason)) // the code says the most
-		return Secured{}, secure.Declined(own, secure.Code(verdict[0]), string(reason))
+		return Secured{}, authn.Declined(own, authn.Code(verdict[0]), string(reason))
 	}
-	peer, err := secure.Dialed(own, socket.RemoteAddr(), conn.ConnectionState().PeerCertificates)
+	peer, err := authn.Dialed(own, socket.RemoteAddr(), conn.ConnectionState().PeerCertificates)
 	if err != nil {
-		return Secured{}, secure.Rejected(err)
+		return Secured{}, authn.Rejected(err)
 	}
 	return Secured{ReadWriter: conn, Peer: peer.Peer, Established: func(c transport.Conn) { m.auth.Track(c, peer) }}, nil
 }
@@ -116,7 +116,7 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err 
 	}
 	peer, err := m.auth.Admit(incoming, socket.RemoteAddr(), conn.ConnectionState().PeerCertificates)
 	if err != nil {
-		code, reason := secure.Refusal(err)
+		code, reason := authn.Refusal(err)
 		_, _ = conn.Write(append([]byte{byte(code)}, reason...))
 		return Secured{}, err
 	}
@@ -129,13 +129,13 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err 
 }
 
 // arrive waits until the handshake of a socket may begin. The caller must end the Incoming.
-func arrive(ctx context.Context, auth *secure.Authenticator, socket net.Conn) (*secure.Incoming, error) {
+func arrive(ctx context.Context, auth *authn.Authenticator, socket net.Conn) (*authn.Incoming, error) {
 	if s, can := socket.(interface{ peek() (byte, error) }); can { // a silent peer, such as a health check, begins no handshake
 		if _, err := s.peek(); err != nil {
 			return nil, err
 		}
 	}
-	incoming, err := auth.BeginHandshake(context.Background(), socket.RemoteAddr(), true /* verified */, secure.WeightTCP)
+	incoming, err := auth.BeginHandshake(context.Background(), socket.RemoteAddr(), true /* verified */, authn.WeightTCP)
 	if err == nil {
 		err = incoming.Proceed(ctx.Done())
 		if err != nil {
@@ -166,21 +166,21 @@ func handshake(conn *tls.Conn) error {
 		return err
 	}
 	if conn.ConnectionState().NegotiatedProtocol != Protocol {
-		return secure.Rejected(fmt.Errorf("the peer does not speak %s", Protocol))
+		return authn.Rejected(fmt.Errorf("the peer does not speak %s", Protocol))
 	}
 	return nil
 }
 
-// handshakeError converts the error of a dialer's handshake for secure.At.
+// handshakeError converts the error of a dialer's handshake for authn.At.
 func handshakeError(own *certs.Credentials, err error) error {
 	if alert, is := errors.AsType[*net.OpError](err); is && alert.Op == "remote error" { // crypto/tls has no type for it
 		if alert.Err.Error() == alertOverloaded.Error() {
-			return secure.ErrOverloaded
+			return authn.ErrOverloaded
 		}
-		return secure.Alerted(own, alert.Err.Error())
+		return authn.Alerted(own, alert.Err.Error())
 	}
-	if secure.IsCertificateError(err) {
-		return secure.Rejected(err)
+	if authn.IsCertificateError(err) {
+		return authn.Rejected(err)
 	}
 	if errors.As(err, new(tls.RecordHeaderError)) {
 		return errors.New("the server does not speak TLS: is this the admin port, or another service's port?")

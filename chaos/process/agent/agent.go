@@ -14,13 +14,13 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"lockstep/chaos/capture"
 	"lockstep/chaos/fault"
-	"lockstep/chaos/observe"
 	"lockstep/chaos/plan"
 	"lockstep/chaos/random"
 	"lockstep/chaos/workload"
 	"lockstep/client"
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 	"lockstep/transport/clocks/system"
 )
 
@@ -105,7 +105,7 @@ func (a *agent) listen(lines *json.Decoder, stop context.CancelCauseFunc) {
 
 func (a *agent) work(ctx context.Context) error {
 	clocks := system.Clocks()
-	network, err := launch.Layout{Root: a.begin.Dir}.Network(a.begin.From, a.begin.Transport)
+	network, err := localcluster.Layout{Root: a.begin.Dir}.Network(a.begin.From, a.begin.Transport)
 	if err != nil {
 		return err
 	}
@@ -118,11 +118,11 @@ func (a *agent) work(ctx context.Context) error {
 			cfg := workload.ClientConfig(a.plan.Settings, a.begin.Cluster, "chaos", slices.Sorted(maps.Values(a.begin.Nodes)))
 			return client.New(ctx, cfg, client.Deps{
 				Network: network, Clocks: clocks, Rand: random.New(a.plan.Seed, random.ForClients, chance(1)),
-				Logger: a.logger, Observer: observe.New(a.begin.Client, incarnation, a.output, a.begin.now),
+				Logger: a.logger, Observer: capture.New(a.begin.Client, incarnation, a.output, a.begin.now),
 			})
 		},
 		HTTP:      a.dialHTTP,
-		Principal: launch.Principal,
+		Principal: localcluster.Principal,
 		Now:       a.begin.now,
 		Redis:     a.dialRedis,
 		Network:   network,

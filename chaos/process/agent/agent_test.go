@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/internal/traffic"
+	"lockstep/internal/clienthooks"
 	"lockstep/linearizability/history"
 )
 
@@ -97,7 +97,7 @@ func counterpart(t *testing.T, answer func(Request) *Answer) *shared {
 }
 
 func TestTheBoardIsElsewhere(t *testing.T) {
-	sessions := map[string]traffic.Credential{}
+	sessions := map[string]clienthooks.Credential{}
 	s := counterpart(t, func(say Request) *Answer {
 		if say.Publish != nil {
 			sessions[say.Publish.Worker] = say.Publish.Credential
@@ -106,7 +106,7 @@ func TestTheBoardIsElsewhere(t *testing.T) {
 		c, found := sessions[say.Find]
 		return &Answer{Found: found, Credential: c}
 	})
-	c := traffic.Credential{Session: 2, Secret: []byte("secret")}
+	c := clienthooks.Credential{Session: 2, Secret: []byte("secret")}
 	s.Publish("c1/w1", c)
 	found, is := s.Find("c1/w1")
 	assert.True(t, is)

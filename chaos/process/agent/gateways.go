@@ -7,7 +7,7 @@ import (
 	"crypto/tls"
 	"net"
 
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 )
 
 // dialRedis connects to the Redis port of a node. Every other process shows its certificate, and the others use no TLS.
@@ -20,7 +20,7 @@ func (a *agent) dialRedis(ctx context.Context, node string) (net.Conn, error) {
 	if (a.begin.Number+uint64(a.begin.Incarnation))%2 == 0 {
 		return plain.DialContext(ctx, "tcp", a.begin.Redis[node])
 	}
-	own, err := launch.Layout{Root: a.begin.Dir}.Credentials()
+	own, err := localcluster.Layout{Root: a.begin.Dir}.Credentials()
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (a *agent) dialHTTP(ctx context.Context, node, protocol string) (net.Conn, 
 	if err != nil {
 		return nil, err
 	}
-	own, err := launch.Layout{Root: a.begin.Dir}.Credentials()
+	own, err := localcluster.Layout{Root: a.begin.Dir}.Credentials()
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lockstep/chaos/fault"
-	"lockstep/internal/traffic"
+	"lockstep/internal/clienthooks"
 	"lockstep/linearizability/history"
 	"lockstep/transport"
 	"lockstep/transport/clocks/system"
@@ -37,7 +37,7 @@ type Begin struct {
 	From    string            `json:"from"`
 	// Transport is the one with which the process dials.
 	Transport transport.Name `json:"transport"`
-	// Dir is the directory of the cluster, as package launch lays it out.
+	// Dir is the directory of the cluster, as package localcluster lays it out.
 	Dir string `json:"dir"`
 }
 
@@ -59,8 +59,8 @@ type Request struct {
 
 // Session is a session that a worker has published.
 type Session struct {
-	Worker     string             `json:"worker"`
-	Credential traffic.Credential `json:"credential"`
+	Worker     string                 `json:"worker"`
+	Credential clienthooks.Credential `json:"credential"`
 }
 
 // Message is a message to an agent.
@@ -76,9 +76,9 @@ type Message struct {
 
 // Answer answers the Request with its ID.
 type Answer struct {
-	ID         uint64             `json:"id"`
-	Found      bool               `json:"found,omitzero"`
-	Credential traffic.Credential `json:"credential,omitzero"`
+	ID         uint64                 `json:"id"`
+	Found      bool                   `json:"found,omitzero"`
+	Credential clienthooks.Credential `json:"credential,omitzero"`
 }
 
 // Numbers of operations and calls must be unique across processes, so each incarnation has its own

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"lockstep/chaos/workload"
-	"lockstep/internal/traffic"
+	"lockstep/internal/clienthooks"
 	"lockstep/linearizability/history"
 )
 
@@ -53,12 +53,12 @@ func (s *shared) answered(a Answer) {
 }
 
 // Publish implements workload.Board.
-func (s *shared) Publish(worker string, c traffic.Credential) {
+func (s *shared) Publish(worker string, c clienthooks.Credential) {
 	_, _ = s.ask(context.Background(), Request{Publish: &Session{worker, c}}) // the context never ends
 }
 
 // Find implements workload.Board.
-func (s *shared) Find(worker string) (traffic.Credential, bool) {
+func (s *shared) Find(worker string) (clienthooks.Credential, bool) {
 	a, err := s.ask(context.Background(), Request{Find: worker})
 	return a.Credential, err == nil && a.Found
 }

@@ -8,7 +8,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/cmd/internal/access"
+	"lockstep/cmd/internal/acledit"
 	"lockstep/internal/prose"
 )
 
@@ -50,7 +50,7 @@ func WriteAccess(w io.Writer, f Format, a Access) error {
 			t.add(r.Principal, r.Path, r.Rights.String())
 		}
 		p.table(t)
-		for _, idle := range access.List(a.ACL).Idle() {
+		for _, idle := range acledit.List(a.ACL).Idle() {
 			p.printf("\nThe rule %q is already covered by the rule %q.\n", idle.Rule, idle.By)
 		}
 	}
@@ -81,7 +81,7 @@ type AccessChange struct {
 	Revoked       []admin.RevokedCertificate `json:"revoked,omitempty"`
 	Readmitted    []admin.RevokedCertificate `json:"readmitted,omitempty"`
 	// Losses says who loses the right to something that it uses now.
-	Losses []access.Loss `json:"losses"`
+	Losses []acledit.Loss `json:"losses"`
 	// Refusal says why the cluster would refuse the change of a dry run.
 	Refusal string `json:"refusal,omitempty"`
 }
@@ -151,7 +151,7 @@ func Certificates(r admin.RevokedCertificate) string {
 }
 
 // Losses describes what principals lose, one per line.
-func Losses(losses []access.Loss) string {
+func Losses(losses []acledit.Loss) string {
 	var p page
 	for _, l := range losses {
 		var parts []string

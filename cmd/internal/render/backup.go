@@ -7,7 +7,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/cmd/internal/access"
+	"lockstep/cmd/internal/acledit"
 	"lockstep/engine"
 	"lockstep/internal/prose"
 	"lockstep/nodes/backup"
@@ -97,7 +97,7 @@ func NewBackup(file string, bytes int64, h backup.Header, v *engine.View) Backup
 		b.Rules = append(b.Rules, BackupRules{path, r.Policy.String(), r.Hierarchy, r.Scheme.String()})
 	}
 	list, _ := v.ACL()
-	b.ACL = access.ACL(list)
+	b.ACL = acledit.ACL(list)
 	for i := range list.Passwords {
 		b.Passwords = append(b.Passwords, list.Passwords[i].ID)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/cmd/internal/access"
+	"lockstep/cmd/internal/acledit"
 	"lockstep/internal/prose"
 )
 
@@ -34,7 +34,7 @@ type Password struct {
 // NewPassword adds the current state to a password.
 func NewPassword(p admin.Password, list admin.ACL, now time.Time) Password {
 	state := PasswordValid
-	if access.RevokesPassword(list, p) {
+	if acledit.RevokesPassword(list, p) {
 		state = PasswordRevoked
 	} else if !p.Expires.IsZero() && !now.Before(p.Expires) {
 		state = PasswordExpired

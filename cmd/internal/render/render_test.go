@@ -20,7 +20,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/client/inspect"
-	"lockstep/cmd/internal/access"
+	"lockstep/cmd/internal/acledit"
 	"lockstep/internal/clientconfig"
 )
 
@@ -238,7 +238,7 @@ func TestGolden(t *testing.T) {
 		{"acl_change", func(w io.Writer, f Format) error {
 			return WriteAccessChange(w, f, AccessChange{
 				Removed: rights.Rules[1:2], Added: []admin.AccessRule{},
-				Losses: []access.Loss{{
+				Losses: []acledit.Loss{{
 					Principal: "team-a", Held: []string{"/team-a/1", "/team-a/2", "/team-a/3", "/team-a/4"},
 					Waiting: []string{"/team-a/5"}, Everything: true,
 				}},
@@ -398,7 +398,7 @@ func TestPrintedRightsCanBeLoaded(t *testing.T) {
 	for _, format := range []Format{YAML, JSON} {
 		var b bytes.Buffer
 		require.NoError(t, WriteAccess(&b, format, NewAccess(&rights)))
-		got, version, err := access.Parse(b.Bytes())
+		got, version, err := acledit.Parse(b.Bytes())
 		require.NoError(t, err)
 		assert.Equal(t, rights.ACL, got)
 		assert.Equal(t, rights.Version, version)

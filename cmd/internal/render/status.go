@@ -9,7 +9,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/internal/diagnosis"
-	"lockstep/internal/point"
+	"lockstep/internal/logpos"
 )
 
 // Node is the status of one node in `lockstep status`.
@@ -101,7 +101,7 @@ func (c *Cluster) Position() (furthest client.Position) {
 }
 
 // indexOf returns the index in the log that a node has reached.
-func indexOf(s *admin.Status) uint64 { return point.Point(s.Position).Index() }
+func indexOf(s *admin.Status) uint64 { return logpos.Point(s.Position).Index() }
 
 // WriteStatus prints the status of the cluster.
 func WriteStatus(w io.Writer, f Format, c Cluster) error {

@@ -7,7 +7,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/admin"
-	"lockstep/cmd/internal/access"
+	"lockstep/cmd/internal/acledit"
 	"lockstep/internal/prose"
 )
 
@@ -28,7 +28,7 @@ type PrincipalUsage struct {
 // NewUsage returns what principals use, next to their quotas.
 func NewUsage(a *admin.Access) Usage {
 	u := Usage{Principals: []PrincipalUsage{}, Read: a.Read}
-	quotas := access.List(a.ACL)
+	quotas := acledit.List(a.ACL)
 	for _, used := range a.Usage {
 		u.Principals = append(u.Principals, PrincipalUsage{Usage: used, Quota: admin.Quota(quotas.QuotaOf(used.Principal))})
 	}

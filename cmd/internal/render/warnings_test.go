@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"lockstep/client/admin"
-	"lockstep/cmd/internal/settings"
+	"lockstep/cmd/internal/nodeconfig"
 	"lockstep/nodes/backup"
 )
 
@@ -20,7 +20,7 @@ func TestStatusWarnsInTime(t *testing.T) {
 		change(s)
 		return Node{Node: name, Status: s}
 	}
-	limit := uint64(settings.Default().Disk.MinFree)
+	limit := uint64(nodeconfig.Default().Disk.MinFree)
 	fine := node("n1", func(*admin.Status) {})
 	for name, c := range map[string]struct {
 		change func(*admin.Status)

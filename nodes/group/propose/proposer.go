@@ -13,15 +13,15 @@ import (
 
 	"lockstep/engine"
 	"lockstep/internal/probe"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
-	"lockstep/nodes/share"
 )
 
 // Config limits the queue and the size of an entry.
 type Config struct {
 	// Queue is how many commands of one principal may wait for the next entry. All principals together may
-	// have twice as many there, divided as in share.Fits.
+	// have twice as many there, divided as in fairshare.Fits.
 	Queue int
 	// BatchCommands is the maximum number of commands in an entry, at most engine.MaxBatchCommands.
 	BatchCommands int
@@ -176,7 +176,7 @@ func (p *Proposer) submit(w pending, limit int64) error {
 		p.mu.Unlock()
 		return ErrOver
 	}
-	if !share.FitsOperator(int64(p.waiting[w.Principal]), 1, int64(len(p.queue)),
+	if !fairshare.FitsOperator(int64(p.waiting[w.Principal]), 1, int64(len(p.queue)),
 		limit, func() bool { return p.tracker.Operator(w.Principal) }) {
 		p.mu.Unlock()
 		probe.Reached(probe.ProposeQueueFull)

@@ -17,9 +17,9 @@ import (
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/peers"
 	"lockstep/nodes/peers/peerstest"
+	"lockstep/transport/authn"
 	"lockstep/transport/certs"
 	"lockstep/transport/quic"
-	"lockstep/transport/secure"
 )
 
 // BenchmarkCommit runs three nodes with real disks (in TMPDIR) that communicate over QUIC on
@@ -87,7 +87,7 @@ func startReal(b *testing.B) *raftwire.Raft {
 		require.NoError(b, err)
 		network, err := quic.New(quic.DefaultConfig(), quic.Deps{
 			Sockets: func(address string) (net.PacketConn, error) { return quic.UDP(address) },
-			Auth:    secure.Fixed(credentials),
+			Auth:    authn.Fixed(credentials),
 		})
 		require.NoError(b, err)
 		l, err := network.Listen("127.0.0.1:0")

@@ -11,7 +11,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/group/watch"
 )
@@ -22,7 +22,7 @@ func TestConfirmationFollowsItsEvents(t *testing.T) {
 		require.NoError(t, err)
 		proofs := make(chan *lockstepv1.Problem)
 		c := connectAs(t, hub, watch.Deps{
-			Operator: func() bool { return false }, Clock: clockwork.NewRealClock(), ACL: func() *rights.List { return nil },
+			Operator: func() bool { return false }, Clock: clockwork.NewRealClock(), ACL: func() *authz.List { return nil },
 			ACLVersion: func() uint64 { return 7 }, Confirm: func(time.Duration) *lockstepv1.Problem { return <-proofs },
 		})
 		c.held = make(chan struct{}, 1)

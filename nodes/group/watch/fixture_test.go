@@ -14,7 +14,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/group/watch"
 	"lockstep/transport"
@@ -117,7 +117,7 @@ func connect(t *testing.T, hub *watch.Hub, source watch.Source, clock clockwork.
 	t.Helper()
 	return connectAs(t, hub, watch.Deps{
 		Operator: func() bool { return false }, Recovered: func() bool { return true },
-		Source: source, Clock: clock, Node: "n1", ACL: func() *rights.List { return nil },
+		Source: source, Clock: clock, Node: "n1", ACL: func() *authz.List { return nil },
 	})
 }
 

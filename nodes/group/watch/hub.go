@@ -12,8 +12,8 @@ import (
 	"lockstep/api/routes"
 	"lockstep/engine"
 	"lockstep/internal/probe"
+	"lockstep/nodes/fairshare"
 	"lockstep/nodes/group/replica"
-	"lockstep/nodes/share"
 )
 
 // Hub keeps the latest events of the node's own log. It numbers events in the order in which this
@@ -48,7 +48,7 @@ type Hub struct {
 
 	// A stream holds a slot of workers for one slice of work, never while it waits or writes. So few streams compete
 	// with requests for CPUs.
-	workers *share.FairSemaphore
+	workers *fairshare.FairSemaphore
 	// scratches holds one buffer for each slot of workers.
 	scratches chan *scratch
 	limiter   *workLimiter
@@ -80,7 +80,7 @@ func New(cfg Config) (*Hub, error) {
 	turns := max(1, runtime.GOMAXPROCS(0)/2)
 	h := &Hub{
 		cfg: cfg, ring: make([]*[chunkEvents]engine.Event, min(cfg.Events, cfg.Bytes/eventBytes)/chunkEvents+1),
-		watches: make(map[string]int), workers: share.NewFairSemaphore(turns), scratches: make(chan *scratch, turns), limiter: newWorkLimiter(),
+		watches: make(map[string]int), workers: fairshare.NewFairSemaphore(turns), scratches: make(chan *scratch, turns), limiter: newWorkLimiter(),
 	}
 	for range turns {
 		h.scratches <- &scratch{events: make([]engine.Event, 0, readEvents)}
@@ -295,7 +295,7 @@ func (h *Hub) enter(principal string, quota uint32, operator func() bool) (refus
 	case quota > 0 && own >= int(quota):
 		return fmt.Sprintf("%q has %d watches at this node, as many as its quota allows: stop one, or ask an operator for a larger quota",
 			principal, own)
-	case !share.FitsOperator(int64(own), 1, int64(h.stats.Watches), maxWatches, operator):
+	case !fairshare.FitsOperator(int64(own), 1, int64(h.stats.Watches), maxWatches, operator):
 		return fmt.Sprintf("%q has %d watches, which is its current limit on this node (at most %d): "+
 			"stop some, watch a common prefix, or use another node",
 			principal, own, maxWatches)

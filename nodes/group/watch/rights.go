@@ -7,7 +7,7 @@ import (
 	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 // refreshRights looks up the watcher's rights if the access control list has changed, and ends the watches that
@@ -28,7 +28,7 @@ func (p *pump) refreshRights() {
 // covers reports whether the watcher may read any path that a watch covers.
 func (p *pump) covers(prefix string, exact bool) bool {
 	if exact {
-		return p.of.May(rights.Read, prefix)
+		return p.of.May(authz.Read, prefix)
 	}
 	return len(p.of.Readable(prefix)) > 0
 }
@@ -39,6 +39,6 @@ func (p *pump) forbids(prefix string) string {
 
 // visible reports whether a principal may learn of an event. Events of sessions and of the whole cluster
 // have no path, or "/". Except for leaderships, they are for those who may read everything.
-func visible(of *rights.Of, e *engine.Event) bool {
-	return of == nil || e.Kind == engine.EventLeadershipBegan || of.May(rights.Read, cmp.Or(e.Path, lockpath.Root))
+func visible(of *authz.Of, e *engine.Event) bool {
+	return of == nil || e.Kind == engine.EventLeadershipBegan || of.May(authz.Read, cmp.Or(e.Path, lockpath.Root))
 }

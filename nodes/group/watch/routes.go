@@ -9,7 +9,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/api/routes"
 	"lockstep/engine"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/protoconv"
 )
 
 // In a federation, a watch covers the paths that the cluster served at its start, and ends when these change. Values move without
@@ -69,7 +69,7 @@ func (p *pump) refuseForeign(w *watch) {
 
 // moved tells the watcher that the routes have ended a watch, or kept it from starting.
 func (p *pump) moved(w *watch) {
-	end := &lockstepv1.WatchEnded{Reason: lockstepv1.WatchEnded_REASON_MOVED, Oldest: wire.Position(p.hub.Oldest())}
+	end := &lockstepv1.WatchEnded{Reason: lockstepv1.WatchEnded_REASON_MOVED, Oldest: protoconv.Position(p.hub.Oldest())}
 	switch {
 	case !w.routes.Confirmed:
 		end.Detail = "the cluster is new, wiped or restored, and serves no path until an operator confirms it: run `lockstep routes sync`"
@@ -84,7 +84,7 @@ func (p *pump) moved(w *watch) {
 	p.send(&lockstepv1.WatchFrame{Watch: w.id, Body: &lockstepv1.WatchFrame_Ended{Ended: end}})
 }
 
-// partialRoutes is wire.PartialRoutes for the start of a watch, of which there may be no view any more.
+// partialRoutes is protoconv.PartialRoutes for the start of a watch, of which there may be no view any more.
 func (p *pump) partialRoutes(w *watch) *lockstepv1.RouteTable {
 	if w.routes == nil || w.prefix != lockpath.Root && w.routes.ServesAll(w.prefix) {
 		return nil
@@ -93,7 +93,7 @@ func (p *pump) partialRoutes(w *watch) *lockstepv1.RouteTable {
 	table.Routes = slices.DeleteFunc(slices.Clone(table.Routes), func(r routes.Route) bool {
 		return r.Prefix != lockpath.Root && !p.covers(r.Prefix, false /* exact */)
 	})
-	return wire.RouteTable(&table)
+	return protoconv.RouteTable(&table)
 }
 
 func routesBytes(change *routes.Change) int {

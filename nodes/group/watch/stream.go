@@ -15,7 +15,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/api/routes"
 	"lockstep/engine"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/transport"
 )
 
@@ -45,7 +45,7 @@ type Deps struct {
 	Principal string
 	// ACL returns the access control list that this node has applied: the same pointer until it
 	// changes, and nil if none was ever set.
-	ACL func() *rights.List
+	ACL func() *authz.List
 	// ACLVersion returns the version of that list.
 	ACLVersion func() uint64
 	// Confirm returns nil once the hub has the events of all commands that were acknowledged until maxAge before the call, or why that
@@ -124,8 +124,8 @@ type pump struct {
 	// scratch is nil between slices of work.
 	scratch *scratch
 	// of holds the rights of the watcher according to acl.
-	of  *rights.Of
-	acl *rights.List
+	of  *authz.Of
+	acl *authz.List
 	// broken is the error that kept a frame from being written to the stream.
 	broken error
 	// load counts the work for the principal. began is when the current slice began, and work what the stream has taken

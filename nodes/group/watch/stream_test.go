@@ -17,7 +17,7 @@ import (
 	"lockstep/api/lockpath"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 	"lockstep/nodes/group/watch"
 	"lockstep/transport"
 )
@@ -80,14 +80,14 @@ func TestEventsAfterALostRightStayHidden(t *testing.T) {
 	set := func(sequence uint64, path string) {
 		s.apply(&engine.SetValue{Request: engine.Request{Session: 1, Sequence: sequence}, Path: path, Data: "x"})
 	}
-	before := &rights.List{Rules: []rights.Rule{{Principal: "w", Path: "/", Verbs: rights.Read}}}
-	after := &rights.List{Rules: []rights.Rule{{Principal: "o", Path: "/", Verbs: rights.Admin}}}
-	var now atomic.Pointer[rights.List]
+	before := &authz.List{Rules: []authz.Rule{{Principal: "w", Path: "/", Verbs: authz.Read}}}
+	after := &authz.List{Rules: []authz.Rule{{Principal: "o", Path: "/", Verbs: authz.Admin}}}
+	var now atomic.Pointer[authz.List]
 	var armed atomic.Bool
 	now.Store(before)
 	c := connectAs(t, hub, watch.Deps{
 		Operator: func() bool { return false }, Recovered: func() bool { return true }, Source: s,
-		Clock: clockwork.NewRealClock(), Node: "n1", Principal: "w", ACL: func() *rights.List {
+		Clock: clockwork.NewRealClock(), Node: "n1", Principal: "w", ACL: func() *authz.List {
 			known := now.Load()
 			if armed.CompareAndSwap(true, false) {
 				now.Store(after)
@@ -348,7 +348,7 @@ func TestWatchesOfOnePrincipalPause(t *testing.T) {
 		connected := func(principal string, watches uint64) *client {
 			c := connectAs(t, hub, watch.Deps{
 				Operator: func() bool { return false }, Recovered: func() bool { return true }, Source: s,
-				Clock: clockwork.NewRealClock(), Node: "n1", Principal: principal, ACL: func() *rights.List { return nil },
+				Clock: clockwork.NewRealClock(), Node: "n1", Principal: principal, ACL: func() *authz.List { return nil },
 			})
 			c.quiet.Store(true)
 			for id := range watches {
@@ -409,7 +409,7 @@ func TestPanicIsReportedAndEndsTheStream(t *testing.T) {
 		require.NoError(t, err)
 		var reported any
 		c := connectAs(t, hub, watch.Deps{
-			Operator: func() bool { return false }, Recovered: func() bool { return true }, ACL: func() *rights.List { return nil },
+			Operator: func() bool { return false }, Recovered: func() bool { return true }, ACL: func() *authz.List { return nil },
 			Source: buggy{}, Clock: clockwork.NewRealClock(), Bug: func(bug any) { reported = bug },
 		})
 		c.start(&lockstepv1.StartWatch{Watch: 1, Prefix: "/", WithListing: true})

@@ -13,7 +13,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/internal/probe"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/protoconv"
 	"lockstep/transport"
 )
 
@@ -69,7 +69,7 @@ func (p *pump) begin(request *lockstepv1.StartWatch) bool {
 		defer func() { <-p.load.listing }()
 		listing, err = p.snapshot(w)
 	case request.GetAfter() != nil:
-		w.after = wire.FromPosition(request.GetAfter())
+		w.after = protoconv.FromPosition(request.GetAfter())
 		w.from, err = p.hub.Seek(w.after)
 	default:
 		w.after = p.hub.Head()
@@ -90,7 +90,7 @@ func (p *pump) begin(request *lockstepv1.StartWatch) bool {
 	}
 	w.told = w.after
 	p.send(&lockstepv1.WatchFrame{Watch: w.id, Body: &lockstepv1.WatchFrame_Started{
-		Started: &lockstepv1.WatchStarted{Position: wire.Position(w.after), Routes: p.partialRoutes(w)},
+		Started: &lockstepv1.WatchStarted{Position: protoconv.Position(w.after), Routes: p.partialRoutes(w)},
 	}})
 	if listing != nil && p.list(w, listing) != nil {
 		return false // the stream has failed; the next write returns the error
@@ -176,17 +176,17 @@ func (p *pump) list(w *watch, view *engine.FilteredView) error {
 				return err
 			}
 		}
-		list.Locks = append(list.Locks, wire.Lock(&lock, view.Time(), view.IsLease))
+		list.Locks = append(list.Locks, protoconv.Lock(&lock, view.Time(), view.IsLease))
 		size += (1+len(lock.Holders)+len(lock.LockDelays))*eventBytes + len(lock.Path) + valueBytes(lock.Value)
 	}
 	return send(false)
 }
 
 func (p *pump) newList(w *watch, now engine.LogTime) *lockstepv1.LockList {
-	info := &lockstepv1.ReadInfo{Node: p.deps.Node, Position: wire.Position(w.after), AgeNs: -1, NowNs: uint64(now)}
+	info := &lockstepv1.ReadInfo{Node: p.deps.Node, Position: protoconv.Position(w.after), AgeNs: -1, NowNs: uint64(now)}
 	info.Routes = p.partialRoutes(w)
 	for _, m := range p.hub.marks() {
-		info.Clocks = append(info.Clocks, wire.ClockMark(m.From, m.At))
+		info.Clocks = append(info.Clocks, protoconv.ClockMark(m.From, m.At))
 	}
 	return &lockstepv1.LockList{Info: info}
 }
@@ -266,7 +266,7 @@ func (p *pump) give(w *watch, e *engine.Event, message *lockstepv1.Event) *locks
 		return message
 	}
 	if message == nil {
-		message = wire.Event(e)
+		message = protoconv.Event(e)
 		if e.Client != nil && (e.Mode != 0 || e.Path == "") {
 			message.Label = e.Client.Label // listings show it, too, to every principal that gets this event
 		}
@@ -289,7 +289,7 @@ func (p *pump) sendTouched(through engine.Position) {
 			n := min(len(unsent), p.hub.cfg.FrameEvents)
 			events := unsent[:n]
 			unsent = unsent[n:]
-			told := wire.FromPosition(events[n-1].GetPosition())
+			told := protoconv.FromPosition(events[n-1].GetPosition())
 			if len(unsent) == 0 {
 				told = through
 			}
@@ -316,8 +316,8 @@ func (p *pump) sendTouched(through engine.Position) {
 func (p *pump) sendEvents(w *watch, events []*lockstepv1.Event, through engine.Position) {
 	w.told = through
 	s := p.scratch
-	if s.said == nil || wire.FromPosition(s.said.GetThrough()) != through || !slices.Equal(s.said.GetEvents(), events) {
-		said := &lockstepv1.WatchEvents{Events: slices.Clone(events), Through: wire.Position(through)}
+	if s.said == nil || protoconv.FromPosition(s.said.GetThrough()) != through || !slices.Equal(s.said.GetEvents(), events) {
+		said := &lockstepv1.WatchEvents{Events: slices.Clone(events), Through: protoconv.Position(through)}
 		encoded, err := proto.MarshalOptions{}.MarshalAppend(s.encoded[:0], said)
 		if err != nil {
 			s.said, p.broken = nil, cmp.Or(p.broken, err)
@@ -384,6 +384,6 @@ func (p *pump) remove(id uint64) {
 // ended tells the watcher that a watch has ended or was never started.
 func (p *pump) ended(id uint64, reason lockstepv1.WatchEnded_Reason, detail string) {
 	p.send(&lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Ended{
-		Ended: &lockstepv1.WatchEnded{Reason: reason, Oldest: wire.Position(p.hub.Oldest()), Detail: detail},
+		Ended: &lockstepv1.WatchEnded{Reason: reason, Oldest: protoconv.Position(p.hub.Oldest()), Detail: detail},
 	}})
 }

@@ -9,7 +9,7 @@ import (
 
 	"lockstep/engine"
 	"lockstep/engine/mode"
-	"lockstep/nodes/share"
+	"lockstep/nodes/fairshare"
 )
 
 const (
@@ -197,7 +197,7 @@ func (t *Table) add(principal, path string, now engine.LogTime) *row {
 	if own == nil {
 		own = list.New()
 	}
-	if !share.Fits(int64(own.Len()), 1, int64(len(t.rows)), maxPaths) {
+	if !fairshare.Fits(int64(own.Len()), 1, int64(len(t.rows)), maxPaths) {
 		if own.Len() == 0 {
 			return nil
 		}

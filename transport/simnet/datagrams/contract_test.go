@@ -8,9 +8,9 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/transport/authn"
 	"lockstep/transport/certs"
 	"lockstep/transport/quic"
-	"lockstep/transport/secure"
 	"lockstep/transport/simnet"
 	"lockstep/transport/simnet/datagrams"
 	"lockstep/transport/transporttest"
@@ -134,7 +134,7 @@ func newNetwork(tb testing.TB, cfg quic.Config, h *datagrams.Host, credentials *
 	h.SetResetKey(credentials.ResetKey())
 	n, err := quic.New(cfg, quic.Deps{
 		Sockets: h.Sockets,
-		Auth:    secure.Fixed(credentials),
+		Auth:    authn.Fixed(credentials),
 	})
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, n.Close()) })

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"lockstep/transport/simnet"
-	"lockstep/transport/simnet/agenda"
+	"lockstep/transport/simnet/eventqueue"
 )
 
 // maxHosts is the number of available addresses.
@@ -22,7 +22,7 @@ type Net struct {
 	hosts  map[string]*Host // never iterated, because the order is random
 	byIP   map[netip.Addr]*Host
 	links  map[ends]*link
-	agenda *agenda.Agenda[*packet]
+	agenda *eventqueue.Agenda[*packet]
 	spare  []*packet // for reuse
 	tally  simnet.Tally
 }
@@ -40,7 +40,7 @@ func New(deps simnet.Deps, cfg Config) *Net {
 		deps: deps, cfg: cfg,
 		hosts: map[string]*Host{}, byIP: map[netip.Addr]*Host{}, links: map[ends]*link{},
 	}
-	n.agenda = agenda.New(deps.Mono, &n.mu, n.arrive)
+	n.agenda = eventqueue.New(deps.Mono, &n.mu, n.arrive)
 	return n
 }
 

@@ -8,8 +8,8 @@ import (
 	"lockstep/cmd/internal/render"
 	"lockstep/internal/clientconfig"
 	"lockstep/internal/diagnosis"
+	"lockstep/transport/certreload"
 	"lockstep/transport/certs"
-	"lockstep/transport/renewal"
 )
 
 // CheckCertificate reads the certificates. If they cannot be used, it returns the reason both as an error and
@@ -37,7 +37,7 @@ func CheckCertificate(found *clientconfig.Found, now time.Time) (render.Certific
 	until := credentials.NotAfter.UTC()
 	what := fmt.Sprintf("your certificate %s (%s)", found.Cert.Value, credentials.Principal)
 	result := render.Certificate{Principal: credentials.Principal, ValidUntil: &until}
-	if credentials.Due(renewal.ExpiryWarning) {
+	if credentials.Due(certreload.ExpiryWarning) {
 		result.Warning = strings.Join(diagnosis.Expiry(what, until, now), "")
 	}
 	return result, nil

@@ -13,7 +13,7 @@ import (
 
 	"lockstep/api/lockpath"
 	"lockstep/client"
-	"lockstep/cmd/lockstep/internal/holding"
+	"lockstep/cmd/lockstep/internal/lockedjob"
 )
 
 // Each error of the client has its exit code, even if it is joined with others.
@@ -41,8 +41,8 @@ func TestExitCodes(t *testing.T) {
 		{"unreachable because not permitted", op(client.ErrUnavailable, client.ErrNotPermitted), 77},
 		{"invalid path", op(client.ErrInvalid, nil), 64},
 		{"too many open files", op(client.ErrInvalid, syscall.EMFILE), 71},
-		{"not found", holding.NotFoundError("x"), 127},
-		{"not executable", fmt.Errorf("%w: x", holding.ErrNotExecutable), 126},
+		{"not found", lockedjob.NotFoundError("x"), 127},
+		{"not executable", fmt.Errorf("%w: x", lockedjob.ErrNotExecutable), 126},
 		{"anything else", errors.New("?"), 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -53,13 +53,13 @@ func TestExitCodes(t *testing.T) {
 
 func TestCommandLineInOneArgument(t *testing.T) {
 	var says bytes.Buffer
-	Report(Output{Stderr: &says}, holding.NotFoundError("echo a b"))
+	Report(Output{Stderr: &says}, lockedjob.NotFoundError("echo a b"))
 	assert.Equal(t, "lockstep: command not found: echo a b\nlockstep: to run a command line: sh -c 'echo a b'\n", says.String())
 }
 
 func TestMessages(t *testing.T) {
 	for want, err := range map[string]error{
-		`sh -c 'echo '\''a b'\'''`: holding.NotFoundError("echo 'a b'"),
+		`sh -c 'echo '\''a b'\'''`: lockedjob.NotFoundError("echo 'a b'"),
 		"lockstep: write value /x: the value has changed since it was read\n": &client.Error{
 			Op: "write value", Path: "/x", Err: client.ErrInvalid,
 			Reason: client.ReasonValueChanged, Detail: "the value has changed since it was read",

@@ -11,11 +11,11 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/once"
-	"lockstep/cmd/internal/access"
+	"lockstep/cmd/internal/acledit"
 	"lockstep/cmd/internal/cmdline"
 	"lockstep/cmd/internal/render"
-	"lockstep/cmd/lockstep/internal/holding"
-	"lockstep/cmd/lockstep/internal/socket"
+	"lockstep/cmd/lockstep/internal/jobsocket"
+	"lockstep/cmd/lockstep/internal/lockedjob"
 	"lockstep/internal/clientconfig"
 	"lockstep/internal/prose"
 	"lockstep/nodes/backup"
@@ -87,7 +87,7 @@ var specificExits = []exitRule{
 	{once.ErrFailed, ExitRecord, "to run the tick again: --once ID --retry"},
 	{once.ErrTooOld, ExitRecord, "to see the record: lockstep get PATH"},
 	{once.ErrNoRecord, ExitRecord, "to see the value: lockstep get PATH; to clear it: lockstep set PATH ''"},
-	{access.ErrFile, ExitUsage, ""},
+	{acledit.ErrFile, ExitUsage, ""},
 	{client.ReasonLockout, ExitNotAcquired, "to see the rules: lockstep acl; to confirm a change: --yes"},
 	{client.ReasonForbidden, ExitNotPermitted, "see your rights: lockstep acl"},
 	{client.ErrNotPermitted, ExitNotPermitted, "use a certificate with the necessary rights; " +
@@ -113,8 +113,8 @@ var generalExits = []exitRule{
 	{client.ReasonConversion, ExitNotAcquired, ""},
 	{client.ReasonOrder, ExitNotAcquired, "see the rules of the namespace: lockstep policy PATH"},
 	{client.ErrHeld, ExitNotAcquired, "omit --try to wait, or see who holds it: lockstep locks"},
-	{socket.ErrNoLock, ExitUsage, ""},
-	{socket.ErrOtherUser, ExitNotPermitted, "run lockstep as the user who started `lockstep lock`, such as with sudo -u USER"},
+	{jobsocket.ErrNoLock, ExitUsage, ""},
+	{jobsocket.ErrOtherUser, ExitNotPermitted, "run lockstep as the user who started `lockstep lock`, such as with sudo -u USER"},
 	{client.ReasonNotHeld, ExitLost, ""},
 	{client.ErrTimeout, ExitNotAcquired, "wait longer with --wait, or see the queue: lockstep waiters"},
 	{client.ReasonMoving, ExitUnavailable, "see which ranges are moving or have no owner: lockstep routes"},
@@ -143,7 +143,7 @@ func Report(out Output, err error) int {
 	var signal SignalError
 	var nothing *render.EmptyError
 	var wrong cmdline.UsageError
-	var missing holding.NotFoundError
+	var missing lockedjob.NotFoundError
 	switch {
 	case err == nil:
 		return ExitOK
@@ -167,7 +167,7 @@ func Report(out Output, err error) int {
 			out.Notef("to run a command line: sh -c %s", prose.ShellQuote(string(missing)))
 		}
 		return ExitNotFound
-	case errors.Is(err, holding.ErrNotExecutable):
+	case errors.Is(err, lockedjob.ErrNotExecutable):
 		out.Notef("%v", err)
 		return ExitNotExecutable
 	}

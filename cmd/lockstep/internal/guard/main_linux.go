@@ -11,7 +11,7 @@ import (
 	"time"
 	"unsafe"
 
-	_ "lockstep/cmd/lockstep/internal/inherited" // the guard ignores the same signals
+	_ "lockstep/cmd/lockstep/internal/sigignore" // the guard ignores the same signals
 )
 
 // guardName is the name of the guard in process lists. init recognizes the guard's process by it.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lockstep/internal/ratelimit"
-	"lockstep/transport/secure"
+	"lockstep/transport/authn"
 )
 
 // limitListener is a listener that keeps at most a number of connections open. It closes the oldest one of the busiest
@@ -34,7 +34,7 @@ func (l *limitListener) Accept() (net.Conn, error) {
 	}
 	c := &conn{accepted, l}
 	l.mu.Lock()
-	evicted := l.open.Enter(c, secure.HostOf(c.RemoteAddr()), l.most)
+	evicted := l.open.Enter(c, authn.HostOf(c.RemoteAddr()), l.most)
 	l.mu.Unlock()
 	if evicted != nil {
 		_ = evicted.Close()

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"lockstep/engine/rights"
+	"lockstep/engine/authz"
 )
 
 var errOtherSite = errors.New("refused: this request comes from a web page on another site; " +
@@ -40,7 +40,7 @@ func (a Access) checkHost(r *http.Request) error {
 		host == "" || // every browser names a host
 		notIP == nil || // nobody can let an address point to another one
 		name == "localhost" || strings.HasSuffix(name, ".localhost") ||
-		slices.ContainsFunc(a.Hosts, func(pattern string) bool { return rights.Matches(strings.ToLower(pattern), name) })
+		slices.ContainsFunc(a.Hosts, func(pattern string) bool { return authz.Matches(strings.ToLower(pattern), name) })
 	if known {
 		return nil
 	}

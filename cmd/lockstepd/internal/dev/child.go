@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"lockstep/cmd/lockstepd/internal/exits"
-	"lockstep/internal/launch"
+	"lockstep/cmd/lockstepd/internal/exitcode"
+	"lockstep/internal/localcluster"
 )
 
 const (
@@ -25,7 +25,7 @@ const (
 // child is a supervised node process.
 type child struct {
 	name   string
-	layout launch.Layout
+	layout localcluster.Layout
 	// path and args are its command line.
 	path string
 	args []string
@@ -35,7 +35,7 @@ type child struct {
 	say func(format string, args ...any)
 
 	mu      sync.Mutex
-	process *launch.Process
+	process *localcluster.Process
 }
 
 // supervise runs the child, and restarts it whenever it ends, until ctx ends. Then it waits for the
@@ -71,8 +71,8 @@ func (c *child) supervise(ctx context.Context) error {
 
 // ended reports the end of a child that was told to stop. It shows the child's last lines only
 // after a failure: nodes that stop together always log that they lost each other.
-func (c *child) ended(exit exits.Code) {
-	if exit != exits.OK {
+func (c *child) ended(exit exitcode.Code) {
+	if exit != exitcode.OK {
 		c.output.release()
 	}
 	c.say("%s %s", c.name, exit.Meaning())
@@ -80,23 +80,23 @@ func (c *child) ended(exit exits.Code) {
 
 // runOnce starts the child and waits until it has ended. It does not start the child after a stop
 // was requested, because nothing would end it.
-func (c *child) runOnce(ctx context.Context) (exits.Code, error) {
+func (c *child) runOnce(ctx context.Context) (exitcode.Code, error) {
 	c.mu.Lock()
 	if ctx.Err() != nil {
 		c.mu.Unlock()
-		return exits.OK, nil //nolint:nilerr // it was told to stop
+		return exitcode.OK, nil //nolint:nilerr // it was told to stop
 	}
-	process, err := launch.StartProcess(launch.Command{Path: c.path, Args: c.args, Line: c.output.line})
+	process, err := localcluster.StartProcess(localcluster.Command{Path: c.path, Args: c.args, Line: c.output.line})
 	c.process = process
 	c.mu.Unlock()
 	if err != nil {
-		return exits.Failure, err
+		return exitcode.Failure, err
 	}
 	<-process.Ended()
 	c.mu.Lock()
 	c.process = nil
 	c.mu.Unlock()
-	return exits.Code(process.Code()), nil
+	return exitcode.Code(process.Code()), nil
 }
 
 // signal sends sig to the child if it is running.

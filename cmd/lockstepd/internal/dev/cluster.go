@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"lockstep/internal/clientconfig"
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 )
 
 const (
@@ -34,16 +34,16 @@ const (
 type Config struct {
 	// Data is the data directory.
 	Data string
-	// Nodes is the size of a new cluster, 1 to launch.MaxNodes. 0 means the size of the existing cluster,
+	// Nodes is the size of a new cluster, 1 to localcluster.MaxNodes. 0 means the size of the existing cluster,
 	// or three for a new one.
 	Nodes int
 	// Clusters is the number of clusters, 1 to MaxClusters. Several form a federation. 0 means those that exist, or one.
 	Clusters int
 	// Ports are the first ports that a new cluster tries.
-	Ports launch.Ports
+	Ports localcluster.Ports
 	// HTTPPort is the port of the HTTP API without TLS, or 0 for none.
 	HTTPPort uint16
-	// Redis is the address of the first node's Redis port, as for launch.Layout.PickRedis. If it is zero, the nodes have none.
+	// Redis is the address of the first node's Redis port, as for localcluster.Layout.PickRedis. If it is zero, the nodes have none.
 	Redis netip.AddrPort
 	// RedisLogin makes clients of that port show a password or a certificate.
 	RedisLogin bool
@@ -66,7 +66,7 @@ type Deps struct {
 	// Program is the path of the lockstepd executable.
 	Program string
 	// Ask returns the health of a running cluster.
-	Ask func(context.Context, launch.Layout, *launch.Plan) Health
+	Ask func(context.Context, localcluster.Layout, *localcluster.Plan) Health
 	// Out receives messages for the user and the nodes' output.
 	Out io.Writer
 	// Serve are additional arguments of `lockstepd serve`, such as a log level.
@@ -77,7 +77,7 @@ type Deps struct {
 // at once when hurry is closed. It returns an error if the cluster could not be started, or if no
 // node can be restarted.
 func Run(ctx context.Context, hurry <-chan struct{}, cfg Config, deps Deps) error {
-	layout := launch.Layout{Root: cfg.Data}
+	layout := localcluster.Layout{Root: cfg.Data}
 	lock, err := layout.Claim()
 	if err != nil {
 		return err
@@ -108,8 +108,8 @@ func Run(ctx context.Context, hurry <-chan struct{}, cfg Config, deps Deps) erro
 }
 
 type cluster struct {
-	layout   launch.Layout
-	plan     *launch.Plan
+	layout   localcluster.Layout
+	plan     *localcluster.Plan
 	deps     Deps
 	children []*child
 	verbose  bool
@@ -126,7 +126,7 @@ type cluster struct {
 func newCluster(sites []site, cfg Config, deps Deps) *cluster {
 	c := &cluster{layout: sites[0].layout, plan: sites[0].plan, others: sites[1:], deps: deps, verbose: cfg.Verbose}
 	if len(sites) > 1 {
-		c.deps.Serve = slices.Concat(deps.Serve, launch.FederationFlags(federationName))
+		c.deps.Serve = slices.Concat(deps.Serve, localcluster.FederationFlags(federationName))
 	}
 	for _, s := range sites {
 		c.addChildren(s, cfg.Color)
@@ -258,7 +258,7 @@ func (c *cluster) announce(ctx context.Context) {
 }
 
 // members returns the nodes of all clusters, in the order of children.
-func (c *cluster) members() (all []launch.Member) {
+func (c *cluster) members() (all []localcluster.Member) {
 	for _, s := range c.sites() {
 		all = append(all, s.plan.Members...)
 	}

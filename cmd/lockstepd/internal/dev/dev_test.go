@@ -20,10 +20,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/internal/settings"
-	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/cmd/internal/nodeconfig"
+	"lockstep/cmd/lockstepd/internal/exitcode"
 	"lockstep/internal/clientconfig"
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 )
 
 // The test binary acts as lockstepd. It prints its process ID and exits with the code in the file
@@ -83,7 +83,7 @@ func deps(t *testing.T, out *output) Deps {
 	require.NoError(t, err)
 	return Deps{
 		Program: program,
-		Ask: func(_ context.Context, _ launch.Layout, p *launch.Plan) Health {
+		Ask: func(_ context.Context, _ localcluster.Layout, p *localcluster.Plan) Health {
 			return Health{Leader: p.Members[0].Node, Answering: strings.Count(out.String(), "serves")}
 		},
 		Out: out,
@@ -127,7 +127,7 @@ func TestBannerLeadsToThisCluster(t *testing.T) {
 	t.Setenv(clientconfig.EnvConfig, os.DevNull)
 	require.NoError(t, os.MkdirAll("data/client", 0o700))
 	require.NoError(t, os.WriteFile("data/client/endpoints", []byte("127.0.0.1:7411\n"), 0o600))
-	c := &cluster{layout: launch.Layout{Root: "./data"}, plan: &launch.Plan{}}
+	c := &cluster{layout: localcluster.Layout{Root: "./data"}, plan: &localcluster.Plan{}}
 	assert.Contains(t, c.banner(Health{}, 0), "lock /demo -- sh")
 	require.NoError(t, os.WriteFile("client.yaml", []byte("clusters: {orders: {endpoints: ['a:1'], ca: a, cert: b, key: c}}\n"), 0o600))
 	t.Setenv(clientconfig.EnvConfig, "client.yaml")
@@ -136,7 +136,7 @@ func TestBannerLeadsToThisCluster(t *testing.T) {
 
 func TestStartsRemembersAndStops(t *testing.T) {
 	dir := t.TempDir()
-	w := start(t, Config{Data: dir, Ports: launch.DefaultPorts()})
+	w := start(t, Config{Data: dir, Ports: localcluster.DefaultPorts()})
 	w.eventually(t, "The cluster is healthy")
 	for _, n := range []string{"n1", "n2", "n3"} {
 		assert.Contains(t, w.out.String(), n+" | process")
@@ -150,7 +150,7 @@ func TestStartsRemembersAndStops(t *testing.T) {
 
 	first, err := os.ReadFile(filepath.Join(dir, "dev.json"))
 	require.NoError(t, err)
-	again := start(t, Config{Data: dir, Ports: launch.DefaultPorts()})
+	again := start(t, Config{Data: dir, Ports: localcluster.DefaultPorts()})
 	again.eventually(t, "The cluster is healthy")
 	require.NoError(t, again.end(t))
 	second, err := os.ReadFile(filepath.Join(dir, "dev.json"))
@@ -161,7 +161,7 @@ func TestStartsRemembersAndStops(t *testing.T) {
 // A node's last lines are shown if it does not stop cleanly.
 func TestFailureToStopIsShown(t *testing.T) {
 	dir := t.TempDir()
-	w := start(t, Config{Data: dir, Ports: launch.DefaultPorts()})
+	w := start(t, Config{Data: dir, Ports: localcluster.DefaultPorts()})
 	w.eventually(t, "The cluster is healthy")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "n2", "exitCode"), []byte("74"), 0o600))
 	require.NoError(t, w.end(t))
@@ -173,15 +173,15 @@ func TestFailureToStopIsShown(t *testing.T) {
 // `lockstepd serve` accepts the configurations that dev writes.
 func TestWritesValidConfigurations(t *testing.T) {
 	dir := t.TempDir()
-	plan, err := launch.Layout{Root: dir}.Prepare(5, launch.DefaultPorts())
+	plan, err := localcluster.Layout{Root: dir}.Prepare(5, localcluster.DefaultPorts())
 	require.NoError(t, err)
 	for _, m := range plan.Members {
-		l := settings.New()
-		require.NoError(t, l.ReadFile(launch.Layout{Root: dir}.Config(m.Node)))
+		l := nodeconfig.New()
+		require.NoError(t, l.ReadFile(localcluster.Layout{Root: dir}.Config(m.Node)))
 		require.NoError(t, l.Validate())
 		assert.Equal(t, m.Node, l.Node)
 		assert.Len(t, l.Members, 5)
-		assert.Equal(t, launch.Layout{Root: dir}.Data(m.Node), l.Data)
+		assert.Equal(t, localcluster.Layout{Root: dir}.Data(m.Node), l.Data)
 	}
 	endpoints, err := os.ReadFile(filepath.Join(dir, "client", "endpoints"))
 	require.NoError(t, err)
@@ -189,7 +189,7 @@ func TestWritesValidConfigurations(t *testing.T) {
 }
 
 func TestRestartsWhatCrashed(t *testing.T) {
-	w := start(t, Config{Data: t.TempDir(), Nodes: 1, Ports: launch.DefaultPorts()})
+	w := start(t, Config{Data: t.TempDir(), Nodes: 1, Ports: localcluster.DefaultPorts()})
 	w.eventually(t, "The cluster is healthy")
 	pid := regexp.MustCompile(`process (\d+) serves`).FindStringSubmatch(w.out.String())[1]
 	n, err := strconv.Atoi(pid)
@@ -203,12 +203,12 @@ func TestRestartsWhatCrashed(t *testing.T) {
 func TestGivesUpWhereRestartingDoesNotHelp(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "n1"), 0o700))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "n1", "orders"), fmt.Append(nil, int(exits.DiskFull)), 0o600))
-	w := start(t, Config{Data: dir, Nodes: 2, Ports: launch.DefaultPorts()})
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "n1", "orders"), fmt.Append(nil, int(exitcode.DiskFull)), 0o600))
+	w := start(t, Config{Data: dir, Nodes: 2, Ports: localcluster.DefaultPorts()})
 	w.eventually(t, "n1 halted because its disk is full: free some space")
 	w.eventually(t, "1 of 2 nodes are left")
 	assert.Equal(t, 1, strings.Count(w.out.String(), "serves n1"))
-	layout := launch.Layout{Root: dir}
+	layout := localcluster.Layout{Root: dir}
 	require.Eventually(t, func() bool { return strings.HasPrefix(layout.Down("n1"), "n1 ") }, 10*time.Second, 10*time.Millisecond)
 	assert.Empty(t, layout.Down("n2"))
 	require.NoError(t, w.end(t))
@@ -217,8 +217,8 @@ func TestGivesUpWhereRestartingDoesNotHelp(t *testing.T) {
 func TestEndsWhenAllHaveGivenUp(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "n1"), 0o700))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "n1", "orders"), fmt.Append(nil, int(exits.Config)), 0o600))
-	w := start(t, Config{Data: dir, Nodes: 1, Ports: launch.DefaultPorts()})
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "n1", "orders"), fmt.Append(nil, int(exitcode.Config)), 0o600))
+	w := start(t, Config{Data: dir, Nodes: 1, Ports: localcluster.DefaultPorts()})
 	err := <-w.result
 	w.result <- nil
 	require.Error(t, err)
@@ -227,10 +227,10 @@ func TestEndsWhenAllHaveGivenUp(t *testing.T) {
 
 func TestRefusesADirectoryInUse(t *testing.T) {
 	dir := t.TempDir()
-	w := start(t, Config{Data: dir, Nodes: 1, Ports: launch.DefaultPorts()})
+	w := start(t, Config{Data: dir, Nodes: 1, Ports: localcluster.DefaultPorts()})
 	w.eventually(t, "The cluster is healthy")
-	err := Run(t.Context(), nil, Config{Data: dir, Ports: launch.DefaultPorts()}, deps(t, &output{}))
-	require.ErrorIs(t, err, launch.ErrBusy)
+	err := Run(t.Context(), nil, Config{Data: dir, Ports: localcluster.DefaultPorts()}, deps(t, &output{}))
+	require.ErrorIs(t, err, localcluster.ErrBusy)
 	assert.Contains(t, err.Error(), "is in use by another lockstepd dev (process "+strconv.Itoa(os.Getpid())+")")
 	require.NoError(t, w.end(t))
 }

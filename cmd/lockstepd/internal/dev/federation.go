@@ -16,7 +16,7 @@ import (
 	"lockstep/client/admin"
 	"lockstep/client/admin/federation"
 	"lockstep/cmd/internal/version"
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 )
 
 const (
@@ -30,19 +30,19 @@ const (
 
 // site is one cluster with its files.
 type site struct {
-	layout launch.Layout
-	plan   *launch.Plan
+	layout localcluster.Layout
+	plan   *localcluster.Plan
 }
 
 // prepare lays out all clusters. The first has the data directory itself, and the others have the folders b, c and so on.
-func prepare(first launch.Layout, cfg Config) (sites []site, err error) {
+func prepare(first localcluster.Layout, cfg Config) (sites []site, err error) {
 	if cfg.Clusters > 1 {
 		first.Name = "a"
 	}
-	layouts := []launch.Layout{first}
+	layouts := []localcluster.Layout{first}
 	for i := 1; i < MaxClusters; i++ {
 		name := string(rune('a' + i))
-		layout := launch.Layout{Root: filepath.Join(first.Root, name), Name: name, Authority: first.PKI()}
+		layout := localcluster.Layout{Root: filepath.Join(first.Root, name), Name: name, Authority: first.PKI()}
 		plan, err := layout.Plan()
 		if err != nil {
 			return nil, err
@@ -53,10 +53,10 @@ func prepare(first launch.Layout, cfg Config) (sites []site, err error) {
 	}
 	if cfg.Clusters != 0 && cfg.Clusters < len(layouts) {
 		return nil, fmt.Errorf("%w: %s has %d clusters, not %d: leave --clusters out, or start new ones with another --data",
-			launch.ErrPlan, first.Root, len(layouts), cfg.Clusters)
+			localcluster.ErrPlan, first.Root, len(layouts), cfg.Clusters)
 	}
 	for i, layout := range layouts {
-		plan, err := layout.Prepare(cfg.Nodes, launch.Ports{Listen: cfg.Ports.Listen + i*portStep, Admin: cfg.Ports.Admin + i*portStep})
+		plan, err := layout.Prepare(cfg.Nodes, localcluster.Ports{Listen: cfg.Ports.Listen + i*portStep, Admin: cfg.Ports.Admin + i*portStep})
 		if err != nil {
 			return nil, err
 		}

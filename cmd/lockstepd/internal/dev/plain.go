@@ -7,20 +7,20 @@ import (
 	"io"
 
 	"lockstep/gateway/loopback"
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 )
 
 // DefaultHTTPPort is where a development cluster serves the page and the HTTP API without TLS.
 const DefaultHTTPPort = 7410
 
 // servePlain serves them to everybody on this machine, with the certificate of the cluster's clients, and returns their URL.
-func servePlain(layout launch.Layout, plan *launch.Plan, port uint16) (address string, server io.Closer, err error) {
+func servePlain(layout localcluster.Layout, plan *localcluster.Plan, port uint16) (address string, server io.Closer, err error) {
 	listener, err := loopback.Listen(port)
 	if err != nil && port == DefaultHTTPPort {
 		listener, err = loopback.Listen(0)
 	}
 	if err != nil {
-		return "", nil, fmt.Errorf("port %d is %w: choose another one with --http-port (%w)", port, launch.ErrBusy, err)
+		return "", nil, fmt.Errorf("port %d is %w: choose another one with --http-port (%w)", port, localcluster.ErrBusy, err)
 	}
 	proxy := loopback.Proxy(loopback.Cluster{Addresses: plan.Addresses, Credentials: layout.Credentials})
 	return "http://" + listener.Addr().String(), loopback.Serve(listener, proxy), nil

@@ -7,7 +7,7 @@ import (
 	"net"
 	"net/netip"
 
-	"lockstep/internal/launch"
+	"lockstep/internal/localcluster"
 )
 
 // openRedis gives each node a Redis port. It uses flags and not the nodes' files, so that the next start has none unless it asks.
@@ -22,10 +22,10 @@ func (c *cluster) openRedis(cfg Config) error {
 		}
 	}
 	if !cfg.RedisLogin {
-		c.anonymous = launch.Principal
+		c.anonymous = localcluster.Principal
 	}
 	for i, node := range c.children {
-		node.args = append(node.args, launch.RedisFlags(c.members()[i].Redis, c.anonymous)...)
+		node.args = append(node.args, localcluster.RedisFlags(c.members()[i].Redis, c.anonymous)...)
 	}
 	return nil
 }

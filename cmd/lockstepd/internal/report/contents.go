@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"lockstep/engine"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/protoconv"
 )
 
 // holdersPerLine is how many holders of a lock share a line.
@@ -64,7 +64,7 @@ func writeEvents(out *output, all []timedEvent) {
 		if newest.IsZero() {
 			newest = event.at
 		}
-		m := wire.Event(&event.value)
+		m := protoconv.Event(&event.value)
 		m.ClockNs = event.at.UnixNano()
 		if client := event.value.Client; client != nil {
 			m.Principal, m.Label = client.Principal, client.Label
@@ -78,7 +78,7 @@ func writeEvents(out *output, all []timedEvent) {
 func writeLocks(out *output, view *engine.View) {
 	isLease := view.Unfiltered().IsLease
 	for lock := range view.Parts("/", "", holdersPerLine) {
-		if !out.message(wire.Lock(&lock, view.Time(), isLease)) {
+		if !out.message(protoconv.Lock(&lock, view.Time(), isLease)) {
 			return
 		}
 	}
@@ -86,7 +86,7 @@ func writeLocks(out *output, view *engine.View) {
 
 func writeSessions(out *output, view *engine.View) {
 	for session := range view.Sessions(0) {
-		if !out.message(wire.Session(&session)) {
+		if !out.message(protoconv.Session(&session)) {
 			return
 		}
 	}
@@ -94,12 +94,12 @@ func writeSessions(out *output, view *engine.View) {
 
 func writeDeadlocks(out *output, view *engine.View) {
 	for _, deadlock := range slices.Backward(view.Deadlocks()) {
-		out.message(wire.Deadlock(&deadlock))
+		out.message(protoconv.Deadlock(&deadlock))
 	}
 }
 
 func writePolicies(out *output, view *engine.View) {
 	for path, rules := range view.AllRules() {
-		out.message(wire.Rules(path, rules))
+		out.message(protoconv.Rules(path, rules))
 	}
 }

@@ -19,9 +19,9 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"lockstep/transport"
+	"lockstep/transport/authn"
 	"lockstep/transport/certs"
 	"lockstep/transport/quic"
-	"lockstep/transport/secure"
 	"lockstep/transport/simnet"
 	"lockstep/transport/simnet/datagrams"
 )
@@ -80,7 +80,7 @@ func newWorld() *world {
 		h.SetResetKey(own.ResetKey())
 		w.at = h.Address(7000)
 		return must(quic.New(quic.DefaultConfig(), quic.Deps{
-			Sockets: h.Sockets, Auth: secure.Fixed(own),
+			Sockets: h.Sockets, Auth: authn.Fixed(own),
 		}))
 	}
 	for _, name := range []string{"alice", "bob"} {

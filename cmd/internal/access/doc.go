@@ -1,3 +1,0 @@
-// Package access edits access control lists, and predicts who loses which rights. It talks to
-// no cluster.
-package access

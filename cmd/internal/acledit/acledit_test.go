@@ -1,0 +1,159 @@
+package acledit
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/engine/authz"
+)
+
+var list = admin.ACL{
+	Rules: []admin.AccessRule{
+		{Principal: "ops", Path: "/", Rights: admin.RightAdmin},
+		{Principal: "a", Path: "/a", Rights: admin.RightAcquire},
+		{Principal: "b", Path: "/b", Rights: admin.RightRead},
+	},
+}
+
+func TestRulesAreAddedAndRemoved(t *testing.T) {
+	more := Allow(list, admin.AccessRule{Principal: "a", Path: "/a", Rights: admin.RightValue | admin.RightRead})
+	assert.Equal(t, admin.RightAcquire|admin.RightValue, more.Rules[1].Rights, "read is included in the others")
+	assert.Equal(t, admin.RightAcquire, list.Rules[1].Rights, "the list itself stays as it is")
+	assert.Equal(t, admin.RightAdmin, Allow(more, admin.AccessRule{Principal: "a", Path: "/a", Rights: admin.RightAdmin}).Rules[1].Rights)
+	assert.Len(t, Allow(list, admin.AccessRule{Principal: "a", Path: "/c", Rights: admin.RightRead}).Rules, 4)
+
+	assert.True(t, Equal(list, admin.ACL{Rules: list.Rules, Quotas: []admin.Quota{}}))
+	assert.False(t, Equal(list, more))
+	assert.Equal(t, []admin.AccessRule{list.Rules[0], list.Rules[2]}, Remove(list, "a", "").Rules)
+	assert.Equal(t, list, Remove(list, "a", "/b"))
+}
+
+func TestQuotasAndRevocationsReplaceEarlierOnes(t *testing.T) {
+	one := SetQuota(list, "a", func(q *admin.Quota) { q.Locks = 3 })
+	two := SetQuota(one, "a", func(q *admin.Quota) { q.Waiters = 4 })
+	assert.Equal(t, []admin.Quota{{Principal: "a", Locks: 3, Waiters: 4}}, two.Quotas)
+	assert.Empty(t, SetQuota(one, "a", func(q *admin.Quota) { q.Locks = 0 }).Quotas)
+
+	assert.Equal(t, []admin.Quota{{Namespace: "/a", Locks: 3}}, SetQuota(list, "/a", func(q *admin.Quota) { q.Locks = 3 }).Quotas)
+
+	r := admin.RevokedCertificate{Principal: "a", Serial: "1f"}
+	assert.Len(t, Revoke(Revoke(list, r), r).Revoked, 1)
+	assert.Empty(t, Accept(Revoke(list, r), r).Revoked)
+}
+
+// What is written in one place must mean the same in the other.
+func TestListsOfClustersAreTranslated(t *testing.T) {
+	assert.Equal(t, admin.ACL{
+		Rules:   []admin.AccessRule{{Principal: "a", Path: "/a", Rights: admin.RightAcquire | admin.RightValue}},
+		Quotas:  []admin.Quota{{Principal: "b", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 5}, {Namespace: "/c", Locks: 6}},
+		Revoked: []admin.RevokedCertificate{{Principal: "d", Before: time.Unix(7, 0).UTC()}, {Serial: "8f"}},
+	}, ACL(authz.List{
+		Rules:   []authz.Rule{{Principal: "a", Path: "/a", Verbs: authz.Acquire | authz.Value}},
+		Quotas:  []authz.Quota{{Principal: "b", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 5}, {Namespace: "/c", Locks: 6}},
+		Revoked: []authz.Revoked{{Principal: "d", Before: 7}, {Serial: "8f"}},
+	}))
+}
+
+func TestLossesNameWhatIsInUse(t *testing.T) {
+	sessions := []client.SessionInfo{{Session: 1, Principal: "a"}, {Session: 2, Principal: "b"}, {Session: 3, Principal: "ops"}}
+	locks := []client.LockInfo{
+		{Path: "/a/1", Holders: []client.GrantInfo{{Session: 1}, {Session: 1}}},
+		{Path: "/b/1", Holders: []client.GrantInfo{{Session: 3}, {Session: 0}}},
+	}
+	waiters := []client.WaiterInfo{{Session: 1, Path: "/a/2"}, {Session: 3, Path: "/a/1"}}
+	assert.Empty(t, Losses(list, list, sessions, locks, waiters))
+	assert.Empty(t, Losses(list, admin.ACL{}, sessions, locks, waiters), "without rules, everybody may do everything")
+	less := admin.ACL{Rules: list.Rules[:1]}
+	assert.Equal(t, []Loss{
+		{Principal: "a", Held: []string{"/a/1"}, Waiting: []string{"/a/2"}, Everything: true},
+		{Principal: "b", Everything: true},
+	}, Losses(list, less, sessions, locks, waiters))
+	assert.Equal(t, "b", Losses(admin.ACL{}, admin.ACL{Rules: list.Rules[:2]}, sessions, locks, waiters)[0].Principal)
+}
+
+func TestRefusalsOfTheClusterArePredicted(t *testing.T) {
+	own := Revoke(list, admin.RevokedCertificate{Principal: "ops", Before: time.Unix(1, 0)})
+	for name, c := range map[string]struct {
+		before, after admin.ACL
+		author        string
+		want          string
+		final         bool
+	}{
+		"more rules": {before: list, after: Allow(list, admin.AccessRule{Principal: "c", Path: "/c", Rights: admin.RightRead}), author: "ops"},
+		"nobody governs": {
+			before: list, after: admin.ACL{Rules: list.Rules[1:]}, author: "ops", want: "nobody could change rights", final: true,
+		},
+		"no rules any more":  {before: list, author: "ops", want: "everybody may do everything"},
+		"no rules as before": {author: "ops"},
+		"another operator":   {before: list, after: list, author: "former", want: "former, who makes this change, would lose"},
+		"the same twice": {
+			before: list,
+			after:  admin.ACL{Rules: append(list.Rules[:3:3], admin.AccessRule{Principal: "a", Path: "/a", Rights: admin.RightRead})},
+			author: "ops", want: "two rules", final: true,
+		},
+		"quota without use": {
+			before: list, after: admin.ACL{Rules: list.Rules, Quotas: []admin.Quota{{Principal: "a"}}},
+			author: "ops", want: "sets no limit", final: true,
+		},
+		"no path": {
+			before: list, after: Allow(list, admin.AccessRule{Principal: "a", Path: "a", Rights: admin.RightRead}),
+			author: "ops", want: "path", final: true,
+		},
+		"own certificate": {before: list, after: own, author: "ops", want: "revoke its own certificate"},
+		"revoked before":  {before: own, after: own, author: "ops"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			got := Refusal(c.before, c.after, c.author, false)
+			assert.Equal(t, c.want == "", got == "", got)
+			assert.Contains(t, got, c.want)
+			assert.Equal(t, c.final, Refusal(c.before, c.after, c.author, true) != "")
+		})
+	}
+}
+
+func TestReadmittedCertificatesAreNamed(t *testing.T) {
+	ann := admin.RevokedCertificate{Principal: "ann", Before: time.Unix(100, 0)}
+	before := Revoke(Revoke(list, ann), admin.RevokedCertificate{Principal: "ann", Serial: "5f"})
+	assert.Equal(t, before.Revoked, Readmitted(before, list))
+	assert.Empty(t, Readmitted(list, before))
+	later := admin.RevokedCertificate{Principal: "ann", Before: time.Unix(101, 0)}
+	assert.Empty(t, Readmitted(before, Revoke(before, later)))
+	assert.Equal(t, []admin.RevokedCertificate{later}, Readmitted(Revoke(before, later), before), "some certificates are accepted again")
+}
+
+func TestFiles(t *testing.T) {
+	got, version, err := Parse([]byte("version: 3\nrules:\n- {principal: a, path: /a, rights: 'acquire,value'}\nquotas:\n" +
+		"- {principal: '*', locks: 5, priority_below: 1}\nrevoked:\n- {principal: b, before: 2026-01-31T12:00:00Z}\noperator: true\n"))
+	require.NoError(t, err)
+	assert.EqualValues(t, 3, version)
+	assert.Equal(t, admin.AccessRule{Principal: "a", Path: "/a", Rights: admin.RightAcquire | admin.RightValue}, got.Rules[0])
+	assert.Equal(t, admin.Quota{Principal: "*", Locks: 5, PriorityBelow: 1}, got.Quotas[0])
+	assert.Equal(t, 2026, got.Revoked[0].Before.Year())
+	for text, want := range map[string]string{
+		"":                                     "is empty",
+		"rules:\n- {principal: a, path: /a}\n": `gives no rights to "a"`,
+		"rules:\n- {principal: a, path: /a, rights: write}\n": `unknown right "write"`,
+		"rulez: []\n": "rulez",
+		"rules: [\n":  "cannot be used",
+	} {
+		_, _, err := Parse([]byte(text))
+		require.ErrorIs(t, err, ErrFile, text)
+		assert.ErrorContains(t, err, want)
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	f.Add([]byte("rules:\n- {principal: a, path: /a, rights: read}\n"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if acl, _, err := Parse(data); err == nil {
+			for _, r := range acl.Rules {
+				require.NotZero(t, r.Rights)
+			}
+		}
+	})
+}

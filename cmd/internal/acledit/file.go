@@ -1,0 +1,46 @@
+package acledit
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+
+	"lockstep/client/admin"
+)
+
+// ErrFile is wrapped by all errors about an unusable ACL file.
+var ErrFile = errors.New("the ACL file")
+
+// file has the fields that `lockstep acl -o yaml` prints. Parse ignores the informational ones.
+type file struct {
+	Rules     []admin.AccessRule
+	Quotas    []admin.Quota
+	Revoked   []admin.RevokedCertificate
+	Version   uint64
+	Principal string
+	Operator  bool
+}
+
+// Parse reads a list in the format of `lockstep acl -o yaml` or -o json. version is 0 if the file names
+// none.
+func Parse(data []byte) (acl admin.ACL, version uint64, err error) {
+	decoder := yaml.NewDecoder(bytes.NewReader(data))
+	decoder.KnownFields(true)
+	var f file
+	if err := decoder.Decode(&f); errors.Is(err, io.EOF) {
+		return acl, 0, fmt.Errorf("%w is empty: write rules as \"lockstep acl -o yaml\" prints them", ErrFile)
+	} else if err != nil {
+		return acl, 0, fmt.Errorf("%w cannot be used: %s", ErrFile, strings.TrimPrefix(err.Error(), "yaml: "))
+	}
+	acl = admin.ACL{Rules: f.Rules, Quotas: f.Quotas, Revoked: f.Revoked}
+	for _, r := range acl.Rules {
+		if r.Rights == 0 {
+			return acl, 0, fmt.Errorf("%w gives no rights to %q at %q: use, for example, \"rights: acquire,value\"", ErrFile, r.Principal, r.Path)
+		}
+	}
+	return acl, f.Version, nil
+}

@@ -1,0 +1,144 @@
+package acledit
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/client/admin"
+	"lockstep/engine/authz"
+)
+
+// List converts an ACL to the engine's type, so that predictions use the same code as the cluster.
+func List(acl admin.ACL) *authz.List {
+	l := new(authz.List)
+	for _, r := range acl.Rules {
+		l.Rules = append(l.Rules, authz.Rule{Principal: r.Principal, Path: r.Path, Verbs: authz.Verbs(r.Rights)})
+	}
+	for _, q := range acl.Quotas {
+		l.Quotas = append(l.Quotas, authz.Quota(q))
+	}
+	for _, r := range acl.Revoked {
+		l.Revoked = append(l.Revoked, authz.Revoked{Principal: r.Principal, Serial: r.Serial, Before: r.Before.Unix()})
+	}
+	l.Sort()
+	return l
+}
+
+// ACL is the inverse of List.
+func ACL(l authz.List) admin.ACL {
+	acl := admin.ACL{Rules: []admin.AccessRule{}, Quotas: []admin.Quota{}, Revoked: []admin.RevokedCertificate{}}
+	for _, r := range l.Rules {
+		acl.Rules = append(acl.Rules, admin.AccessRule{Principal: r.Principal, Path: r.Path, Rights: admin.Rights(r.Verbs)})
+	}
+	for _, q := range l.Quotas {
+		acl.Quotas = append(acl.Quotas, admin.Quota(q))
+	}
+	for _, r := range l.Revoked {
+		revoked := admin.RevokedCertificate{Principal: r.Principal, Serial: r.Serial}
+		if r.Before != 0 {
+			revoked.Before = time.Unix(r.Before, 0).UTC()
+		}
+		acl.Revoked = append(acl.Revoked, revoked)
+	}
+	return acl
+}
+
+// Allow returns the list with further rights for a principal at a path.
+func Allow(acl admin.ACL, rule admin.AccessRule) admin.ACL {
+	acl.Rules = slices.Clone(acl.Rules)
+	for i := range acl.Rules {
+		if r := &acl.Rules[i]; r.Principal == rule.Principal && r.Path == rule.Path {
+			r.Rights = withoutImplied(r.Rights | rule.Rights)
+			return acl
+		}
+	}
+	acl.Rules = append(acl.Rules, rule)
+	return acl
+}
+
+// withoutImplied removes rights that are implied by others.
+func withoutImplied(r admin.Rights) admin.Rights {
+	switch {
+	case r&admin.RightAdmin != 0:
+		return admin.RightAdmin
+	case r != admin.RightRead:
+		return r &^ admin.RightRead
+	default:
+		return r
+	}
+}
+
+// Remove returns the list without the rules of a principal: those at a path, or all if path is empty.
+func Remove(acl admin.ACL, principal, path string) admin.ACL {
+	acl.Rules = slices.DeleteFunc(slices.Clone(acl.Rules), func(r admin.AccessRule) bool {
+		return r.Principal == principal && (path == "" || r.Path == path)
+	})
+	return acl
+}
+
+// SetQuota returns the list with the changed quota of a principal, or of a namespace if the name begins
+// with a slash. A quota without limits is removed.
+func SetQuota(acl admin.ACL, name string, change func(*admin.Quota)) admin.ACL {
+	none := admin.Quota{Principal: name}
+	if strings.HasPrefix(name, "/") {
+		none = admin.Quota{Namespace: name}
+	}
+	acl.Quotas = slices.Clone(acl.Quotas)
+	i := slices.IndexFunc(acl.Quotas, func(q admin.Quota) bool { return q.Principal == none.Principal && q.Namespace == none.Namespace })
+	if i < 0 {
+		acl.Quotas = append(acl.Quotas, none)
+		i = len(acl.Quotas) - 1
+	}
+	change(&acl.Quotas[i])
+	if acl.Quotas[i] == none {
+		acl.Quotas = slices.Delete(acl.Quotas, i, i+1)
+	}
+	return acl
+}
+
+// Revoke returns the list with another revocation. It replaces an earlier one of the same certificates.
+func Revoke(acl admin.ACL, r admin.RevokedCertificate) admin.ACL {
+	acl = Accept(acl, r)
+	acl.Revoked = append(acl.Revoked, r)
+	return acl
+}
+
+// Accept returns the list without a revocation.
+func Accept(acl admin.ACL, r admin.RevokedCertificate) admin.ACL {
+	acl.Revoked = slices.DeleteFunc(slices.Clone(acl.Revoked), func(other admin.RevokedCertificate) bool {
+		return other.Principal == r.Principal && other.Serial == r.Serial
+	})
+	return acl
+}
+
+// Readmitted returns the revocations of a list that another one would end. A later revocation of the same
+// certificates replaces an earlier one, and ends nothing.
+func Readmitted(before, after admin.ACL) (ended []admin.RevokedCertificate) {
+	for _, r := range before.Revoked {
+		if !slices.ContainsFunc(after.Revoked, func(other admin.RevokedCertificate) bool {
+			return other.Principal == r.Principal && other.Serial == r.Serial && !other.Before.Before(r.Before)
+		}) {
+			ended = append(ended, r)
+		}
+	}
+	return ended
+}
+
+// Equal reports whether two lists have the same entries in the same order.
+func Equal(a, b admin.ACL) bool {
+	return slices.Equal(a.Rules, b.Rules) && slices.Equal(a.Quotas, b.Quotas) && slices.Equal(a.Revoked, b.Revoked)
+}
+
+// May reports whether a principal has a right at a path, and by which rule. The rule is empty if there
+// are no rules at all.
+func May(acl admin.ACL, principal string, right admin.Rights, path string) (by admin.AccessRule, may bool) {
+	rule, may := List(acl).Of(principal).By(authz.Verbs(right), path)
+	return admin.AccessRule{Principal: rule.Principal, Path: rule.Path, Rights: admin.Rights(rule.Verbs)}, may
+}
+
+// RevokesPassword reports whether a list revokes a password together with the certificates of its principal.
+func RevokesPassword(acl admin.ACL, p admin.Password) bool {
+	_, revoked := List(admin.ACL{Revoked: acl.Revoked}).Revokes(p.Principal, "", p.Issued.Unix())
+	return revoked
+}

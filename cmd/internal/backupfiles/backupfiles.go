@@ -1,0 +1,219 @@
+//go:build unix
+
+package backupfiles
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/nodes/backup"
+)
+
+// Suffix ends the names of backup files.
+const Suffix = ".backup"
+
+const (
+	// timeLayout is the format of the time in the name of a file. Names sort by time.
+	timeLayout = "20060102T150405Z"
+	// tempPrefix is the prefix of temporary files. Such a file counts as abandoned after tempMaxAge.
+	tempPrefix = ".unfinished-"
+	tempMaxAge = 24 * time.Hour
+)
+
+// ErrExists is returned by Save if the file exists and must not be replaced.
+var ErrExists = errors.New("the file exists")
+
+// ErrNoDirectory is returned by Save if there is no directory for the file.
+var ErrNoDirectory = errors.New("the directory does not exist")
+
+// Saved is a file that was written and verified.
+type Saved struct {
+	File   string        `json:"file"`
+	Bytes  int64         `json:"bytes"`
+	Backup backup.Header `json:"backup"`
+}
+
+// Name returns the file name of a backup. series is the same for all backups that replace each other.
+func Name(series string, at time.Time) string {
+	return series + "-" + at.UTC().Format(timeLayout) + Suffix
+}
+
+// Save writes a backup to a temporary file, syncs and verifies it, and renames it. An incomplete backup never appears
+// under the final name.
+func Save(file string, replace bool, write func(io.Writer) error) (Saved, error) {
+	if _, err := os.Lstat(file); err == nil && !replace {
+		return Saved{}, fmt.Errorf("%w: %s", ErrExists, file)
+	}
+	return save(file, write, func(temporary string) (string, error) { return file, publish(temporary, file, replace) })
+}
+
+// Add saves another backup of a series. Its name contains the time at, or the next second whose name is not taken.
+func Add(directory, series string, at time.Time, write func(io.Writer) error) (Saved, error) {
+	return save(filepath.Join(directory, Name(series, at)), write, func(temporary string) (file string, err error) {
+		for next := at; ; next = next.Add(time.Second) {
+			file = filepath.Join(directory, Name(series, next))
+			err = publish(temporary, file, false /* replace */)
+			if !errors.Is(err, ErrExists) {
+				return file, err
+			}
+		}
+	})
+}
+
+// save writes a temporary file next to file, and calls name to rename it.
+func save(file string, write func(io.Writer) error, name func(temporary string) (string, error)) (Saved, error) {
+	f, err := os.CreateTemp(filepath.Dir(file), tempPrefix+filepath.Base(file)+"-*") // only the owner can read it
+	if errors.Is(err, fs.ErrNotExist) {
+		return Saved{}, fmt.Errorf("%w: %s: create it first", ErrNoDirectory, filepath.Dir(file))
+	}
+	if err != nil {
+		return Saved{}, err
+	}
+	defer os.Remove(f.Name()) //nolint:errcheck // it has been renamed by then, or its directory is unusable
+	saved, err := writeAndVerify(f, write)
+	err = errors.Join(err, f.Close())
+	if err != nil {
+		return Saved{}, err
+	}
+	saved.File, err = name(f.Name())
+	if err != nil {
+		return Saved{}, err
+	}
+	return saved, syncDir(filepath.Dir(file))
+}
+
+// syncDir makes a new file name durable.
+func syncDir(path string) error {
+	d, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
+}
+
+// publish moves a temporary file to its final name.
+func publish(temporary, file string, replace bool) error {
+	if replace {
+		return os.Rename(temporary, file)
+	}
+	err := os.Link(temporary, file) // unlike Rename, it never overwrites
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, fs.ErrExist):
+		return fmt.Errorf("%w: %s", ErrExists, file)
+	}
+	if _, err := os.Lstat(file); err == nil { // some file systems have no links
+		return fmt.Errorf("%w: %s", ErrExists, file)
+	}
+	return os.Rename(temporary, file)
+}
+
+func writeAndVerify(f *os.File, write func(io.Writer) error) (saved Saved, err error) {
+	to := bufio.NewWriterSize(f, 256<<10)
+	if err := write(to); err != nil {
+		return saved, err
+	}
+	if err := errors.Join(to.Flush(), f.Sync()); err != nil {
+		return saved, err
+	}
+	saved.Bytes, err = f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return saved, err
+	}
+	saved.Backup, err = backup.Check(io.NewSectionReader(f, 0, saved.Bytes))
+	return saved, err
+}
+
+// List returns the files of a series, oldest first, with their times.
+func List(directory, series string) (files []string, at []time.Time, err error) {
+	entries, err := os.ReadDir(directory) // sorted by name
+	for _, e := range entries {
+		if when, ours := timeOf(e.Name(), series); ours && e.Type().IsRegular() {
+			files, at = append(files, filepath.Join(directory, e.Name())), append(at, when)
+		}
+	}
+	return files, at, err
+}
+
+func timeOf(name, series string) (time.Time, bool) {
+	rest, ours := strings.CutPrefix(name, series+"-")
+	text, whole := strings.CutSuffix(rest, Suffix)
+	at, err := time.Parse(timeLayout, text)
+	return at, ours && whole && err == nil
+}
+
+// Newest returns the backup in a directory whose name has the latest time, of whatever series.
+func Newest(directory string) (file string, err error) {
+	entries, err := os.ReadDir(directory)
+	var latest time.Time
+	for _, e := range entries {
+		series := e.Name()[:max(0, len(e.Name())-len("-"+timeLayout+Suffix))]
+		if at, named := timeOf(e.Name(), series); named && e.Type().IsRegular() && at.After(latest) {
+			file, latest = filepath.Join(directory, e.Name()), at
+		}
+	}
+	if file == "" && err == nil {
+		err = fmt.Errorf("%s contains no backup file, such as orders-20260501T030000Z.backup", directory)
+	}
+	return file, err
+}
+
+// NewestOf returns the latest backup in a directory that belongs to a cluster with this name, and when it was saved. file is empty
+// if there is none, or if the directory does not exist.
+func NewestOf(directory, cluster string) (file string, saved time.Time, err error) {
+	entries, err := os.ReadDir(directory)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", saved, nil
+	}
+	for _, e := range entries {
+		if !e.Type().IsRegular() || !strings.HasSuffix(e.Name(), Suffix) {
+			continue
+		}
+		path := filepath.Join(directory, e.Name())
+		if h := headerOf(path); h.Cluster == cluster && h.Saved.After(saved) {
+			file, saved = path, h.Saved
+		}
+	}
+	return file, saved, err
+}
+
+// headerOf returns as much of a backup's header as can be read, even if another version wrote it.
+func headerOf(file string) backup.Header {
+	f, err := os.Open(file)
+	if err != nil {
+		return backup.Header{}
+	}
+	defer f.Close()
+	h, _ := backup.Peek(f)
+	return h
+}
+
+// Prune removes all but the newest files of a series, and its abandoned temporary files. It counts and removes only
+// backups of the cluster with this ID: those of an earlier cluster may be all that is left of it.
+func Prune(directory, series, clusterID string, keep int, now time.Time) (removed []string, err error) {
+	files, _, err := List(directory, series)
+	if err != nil {
+		return nil, err
+	}
+	files = slices.DeleteFunc(files, func(file string) bool { return headerOf(file).ClusterID != clusterID })
+	removed = files[:max(0, len(files)-keep)]
+	left, err := filepath.Glob(filepath.Join(directory, tempPrefix+"*"))
+	left = slices.DeleteFunc(left, func(file string) bool {
+		info, err := os.Lstat(file)
+		return !strings.HasPrefix(filepath.Base(file), tempPrefix+series+"-") || err != nil || now.Sub(info.ModTime()) < tempMaxAge
+	})
+	problems := []error{err}
+	for _, file := range slices.Concat(removed, left) {
+		problems = append(problems, os.Remove(file))
+	}
+	return removed, errors.Join(problems...)
+}

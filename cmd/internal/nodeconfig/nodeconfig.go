@@ -1,0 +1,132 @@
+package nodeconfig
+
+import (
+	"cmp"
+	"log/slog"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"time"
+
+	"lockstep/nodes"
+	"lockstep/nodes/disk"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/transport"
+	"lockstep/transport/certs"
+)
+
+// Settings is the configuration of one node. options.go documents every field.
+type Settings struct {
+	Node       string
+	Cluster    string
+	Federation string
+	Listen     string
+	Advertise  string
+	Transport  transport.Name
+	Data       string
+	Members    map[string]string
+	Operators  []string
+	TLS        TLS
+	HTTP       struct{ Origins []string }
+	Redis      Redis
+	Admin      Admin
+	Alerts     struct{ Ignore []string }
+	Log        struct {
+		Level  slog.Level
+		Format string
+	}
+	Audit struct {
+		Directory string
+		Size      Bytes
+		Keep      time.Duration
+	}
+	// Raft has options for the timeouts between nodes, snapshots, and how much log is kept.
+	Raft   raftwire.Config
+	Disk   struct{ MinFree, SegmentSize Bytes }
+	Backup struct {
+		// Directory is empty if the node writes no backups by itself.
+		Directory string
+		Every     time.Duration
+		Keep      uint64
+	}
+	Proxy struct{ From []netip.Prefix }
+	Form  struct {
+		After        time.Duration
+		IgnoreBefore time.Time
+		FirstToken   uint64
+	}
+	Stop struct{ Timeout time.Duration }
+}
+
+// TLS has the paths of the PEM files for mutual authentication, and says how certificates name their holders.
+type TLS struct {
+	CA, Certificate, Key string
+	certs.Naming
+}
+
+// Admin configures the HTTP server for health, status, metrics and profiles.
+type Admin struct {
+	Listen string
+	// Certificate and Key are the paths of the server's own PEM files. If they are empty, the server
+	// uses the node's certificate.
+	Certificate, Key string
+	// Token is the path of a file with a bearer token. Principals are the clients of the cluster that
+	// have access with their certificates.
+	Token      string
+	Principals []string
+	// Hosts are names under which a proxy on this machine serves the server's pages.
+	Hosts []string
+	Pprof bool
+}
+
+// TLS reports whether the admin HTTP server uses TLS. Without TLS it must listen on loopback.
+func (a Admin) TLS() bool { return a.Certificate != "" || !loopback(a.Listen) }
+
+// ListenWarning returns a sentence if the node listens on loopback but advertises another address, and otherwise "".
+func (s *Settings) ListenWarning() string {
+	if !loopback(s.Listen) || loopback(s.AdvertiseAddress()) {
+		return ""
+	}
+	_, port, _ := net.SplitHostPort(s.Listen)
+	return "listen is " + s.Listen + ", so this node cannot talk to other machines, although it advertises " + s.AdvertiseAddress() +
+		": set listen to 0.0.0.0:" + port
+}
+
+// loopback reports whether only processes on this machine can reach the address.
+func loopback(address string) bool {
+	host, _, _ := net.SplitHostPort(address)
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
+}
+
+// Anywhere reports whether the host of an address stands for all addresses of this machine.
+func Anywhere(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
+
+// Log formats.
+const (
+	FormatText = "text"
+	FormatJSON = "json"
+)
+
+// Default returns the default settings. Node, Data, Members and the TLS files have no default.
+func Default() Settings {
+	node, files := nodes.DefaultConfig(), disk.DefaultConfig()
+	s := Settings{Cluster: "lockstep", Listen: "127.0.0.1:7411", Admin: Admin{Listen: "127.0.0.1:7421"}, Raft: node.Config}
+	s.Transport, s.Redis.Databases = transport.Auto, 16
+	s.TLS.Naming = certs.DefaultNaming()
+	s.Alerts.Ignore = []string{"/elections", "/rates"}
+	s.Log.Level, s.Log.Format = slog.LevelInfo, FormatText
+	s.Audit.Size, s.Audit.Keep = 256<<20, 90*24*time.Hour
+	s.Disk.MinFree, s.Disk.SegmentSize = Bytes(files.MinFree), Bytes(files.SegmentSize)
+	s.Backup.Every, s.Backup.Keep = 6*time.Hour, 28
+	s.Form.After = node.FormAfter
+	s.Stop.Timeout = node.StopTimeout
+	return s
+}
+
+// AuditDirectory returns the directory of the audit log.
+func (s *Settings) AuditDirectory() string {
+	return cmp.Or(s.Audit.Directory, filepath.Join(s.Data, "audit"))
+}
+
+// AdvertiseAddress returns the address at which other nodes and clients reach this node.
+func (s *Settings) AdvertiseAddress() string { return cmp.Or(s.Advertise, s.Listen) }

@@ -1,0 +1,268 @@
+package nodeconfig
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/pflag"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/disk"
+)
+
+const whole = `node: n1
+cluster: dev
+listen: 127.0.0.1:7411
+data: data
+members:
+  n1: 127.0.0.1:7411
+  n2: 127.0.0.1:7412
+tls:
+  ca: pki/ca.pem
+  certificate: /etc/lockstep/node.pem
+  key: /etc/lockstep/node-key.pem
+raft:
+  heartbeat-timeout: 1s
+  election-timeout: 2s
+disk:
+  min-free: 1GiB
+log:
+  level: warn
+`
+
+func load(t *testing.T, content string) (*Loaded, error) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "node.yaml")
+	require.NoError(t, os.WriteFile(file, []byte(content), 0o600))
+	l := New()
+	return l, l.ReadFile(file)
+}
+
+func TestReadsWholeFile(t *testing.T) {
+	l, err := load(t, whole)
+	require.NoError(t, err)
+	require.NoError(t, l.Validate())
+	assert.Equal(t, "n1", l.Node)
+	assert.Equal(t, map[string]string{"n1": "127.0.0.1:7411", "n2": "127.0.0.1:7412"}, l.Members)
+	assert.Equal(t, time.Second, l.Raft.HeartbeatTimeout)
+	assert.Equal(t, Bytes(1<<30), l.Disk.MinFree)
+	assert.Equal(t, 750*time.Millisecond, l.Raft.LeaderLease, "untouched options keep their defaults")
+	dir := filepath.Dir(l.File)
+	assert.Equal(t, filepath.Join(dir, "data"), l.Data, "relative paths are relative to the file")
+	assert.Equal(t, filepath.Join(dir, "pki/ca.pem"), l.TLS.CA)
+	assert.Equal(t, "/etc/lockstep/node.pem", l.TLS.Certificate)
+}
+
+func TestReadsListsOfNames(t *testing.T) {
+	for name, file := range map[string]string{
+		"list":  "operators: [alice, ops-*]\nadmin:\n  principals: [alice, ops-*]\n  hosts: [alice, ops-*]\n",
+		"value": "operators: alice, ops-*\nadmin:\n  principals: alice, ops-*\n  hosts: alice, ops-*\n",
+	} {
+		t.Run(name, func(t *testing.T) {
+			l, err := load(t, file)
+			require.NoError(t, err)
+			assert.Equal(t, []string{"alice", "ops-*"}, l.Operators)
+			assert.Equal(t, []string{"alice", "ops-*"}, l.Admin.Principals)
+			assert.Equal(t, []string{"alice", "ops-*"}, l.Admin.Hosts)
+		})
+	}
+	l, err := load(t, "operators: \"\"\n")
+	require.NoError(t, err)
+	assert.Empty(t, l.Operators, "nobody")
+}
+
+// Each bad file says which key, in which line, and what to do.
+func TestRefusesBadFiles(t *testing.T) {
+	for _, c := range []struct{ name, file, want string }{
+		{"typo", "nodee: n1\n", `node.yaml:1: nodee: no such option (did you mean "node"?)`},
+		{
+			"typo in a group", "raft:\n  heartbeat-timeot: 1s\n",
+			`node.yaml:2: raft.heartbeat-timeot: no such option (did you mean "raft.heartbeat-timeout"?)`,
+		},
+		{"underscores", "raft:\n  heartbeat_timeout: 1s\n", `did you mean "raft.heartbeat-timeout"?`},
+		{"typo in the group's name", "rafft:\n  leader-lease: 1s\n", `node.yaml:1: rafft: no such option (did you mean "raft"?)`},
+		{"group forgotten", "certificate: x.pem\n", `did you mean "tls.certificate"?`},
+		{"nothing near", "colour: red\n", `colour: no such option; the options are: node, cluster, listen`},
+		{"twice", "node: a\nnode: b\n", "node"},
+		{"duration without unit", "raft:\n  leader-lease: 750\n", `node.yaml:2: raft.leader-lease: "750" has no unit: write 750ms or 750s`},
+		{"no duration", "raft:\n  leader-lease: soon\n", `"soon" is not a duration: use a value such as 750ms, 10s or 1h30m`},
+		{"no size", "disk:\n  min-free: 1 parsec\n", `"1 parsec" is not a size`},
+		{"no level", "log:\n  level: wran\n", `"wran" is not one of debug, info, warn, error (did you mean "warn"?)`},
+		{"no principal", "admin:\n  principals: [\"\"]\n", `write names as alice,bob`},
+		{"no operator", "operators: [\"\"]\n", `write names as alice,bob`},
+		{"operator forgotten", "operators: ops,,dev\n", `write names as alice,bob`},
+		{"star within a name", "operators: \"*-ops\"\n", `a * is allowed only at the end of a name`},
+		{"no bool", "admin:\n  pprof: maybe\n", `neither true nor false`},
+		{"list for a value", "node: [a, b]\n", "node: needs a single value"},
+		{"value for a group", "raft: fast\n", "raft: write options as `name: value`"},
+		{"no value", "node:\n", "node: has no value"},
+		{"list at the top", "- a\n", "write options as"},
+		{"not YAML", "node: [\n", "is not YAML"},
+		{"two documents", "node: a\n---\nnode: b\n", "more than one document"},
+		{"member without address", "members:\n  n1:\n    host: x\n", "write members as"},
+		{"members as a list", "members: [n1]\n", "members: needs a single value"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			_, err := load(t, c.file)
+			require.ErrorIs(t, err, ErrSettings)
+			assert.Contains(t, err.Error(), c.want)
+		})
+	}
+}
+
+func TestShowsAllProblemsAtOnce(t *testing.T) {
+	_, err := load(t, "nod: a\nlisen: b\n")
+	require.Error(t, err)
+	assert.Contains(t, err.Error(), `"node"`)
+	assert.Contains(t, err.Error(), `"listen"`)
+}
+
+func TestValidate(t *testing.T) {
+	for _, c := range []struct{ name, from, to, want string }{
+		{"no node", "node: n1\n", "", "node: is missing"},
+		{"node with capitals", "node: n1", "node: N1", `:1: node: "N1" is not a node ID`},
+		{"traces ignored forever", "log:", "form:\n  ignore-before: 2999-01-01T00:00:00Z\nlog:", "form.ignore-before: it is in the future"},
+		{"no tokens left", "log:", "form:\n  first-token: 9007199254740991\nlog:", "leaves no room for tokens"},
+		{"no data", "data: data\n", "", "data: is missing"},
+		{"no port", "listen: 127.0.0.1:7411", "listen: 127.0.0.1", `:3: listen: "127.0.0.1" is not an address: use host:port`},
+		{"everywhere without advertise", "listen: 127.0.0.1:7411", "listen: 0.0.0.0:7411", "set the address at which others reach this node"},
+		{"not a member", "  n1: 127.0.0.1:7411\n", "", "this node, n1, is missing from the list"},
+		{"other address", "  n1: 127.0.0.1:7411", "  n1: 127.0.0.1:7419", "its address is 127.0.0.1:7411"},
+		{"mark in an address", "n2: 127.0.0.1:7412", "n2: n2+:7412", `"n2+:7412" is not an address`},
+		{"one address twice", "127.0.0.1:7412", "127.0.0.1:7411", "n1 and n2 have the same address"},
+		{
+			"lease beyond heartbeat", "heartbeat-timeout: 1s", "leader-lease: 1m",
+			"raft.leader-lease: 1m0s is longer than raft.heartbeat-timeout, 750ms",
+		},
+		{"election below heartbeat", "election-timeout: 2s", "election-timeout: 100ms", "raft.election-timeout: 100ms is shorter"},
+		{"zero timeout", "heartbeat-timeout: 1s", "heartbeat-timeout: 0s", "is outside the range 50ms to 1m0s"},
+		{"negative timeout", "heartbeat-timeout: 1s", "heartbeat-timeout: -1s", "is outside the range 50ms to 1m0s"},
+		{"absurd timeout", "heartbeat-timeout: 1s", "heartbeat-timeout: 9999h", "is outside the range 50ms to 1m0s"},
+		{"no key", "  key: /etc/lockstep/node-key.pem\n", "", "tls.key: is missing"},
+		{"Redis on the node's port", "log:", "redis: {listen: ':7411'}\nlog:", "redis.listen: uses the same port as listen"},
+		{"Redis for everybody", "log:", "redis: {listen: ':6379', anonymous: app}\nlog:", "may connect in redis.from"},
+		{"Redis as a node", "log:", "redis: {listen: 'localhost:6379', anonymous: node/n1}\nlog:", "are reserved for nodes"},
+		{"anonymous as a switch", "log:", "redis: {listen: 'localhost:6379', anonymous: false}\nlog:", "is not a Boolean option"},
+		{"Redis at no host", "log:", "redis: {listen: ':6379', advertise: '0.0.0.0:6379'}\nlog:", "redis.advertise: clients cannot connect"},
+		{"Sentinel without a port", "log:", "redis: {listen: ':6379', sentinels: [a]}\nlog:", "redis.sentinels: clients cannot connect"},
+		{"no databases", "log:", "redis: {listen: ':6379', databases: 0}\nlog:", "redis.databases: 0 is outside the range"},
+		{"admin key without certificate", "log:", "admin:\n  key: k.pem\nlog:", "admin.certificate: is missing, but admin.key is set"},
+		{"admin certificate without key", "log:", "admin:\n  certificate: c.pem\nlog:", "admin.key: is missing, but admin.certificate is set"},
+		{"admin principals without TLS", "log:", "admin:\n  principals: [prometheus]\nlog:", "clients can present certificates only over TLS"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			require.Contains(t, whole, c.from)
+			l, err := load(t, strings.Replace(whole, c.from, c.to, 1))
+			require.NoError(t, err)
+			err = l.Validate()
+			require.ErrorIs(t, err, ErrSettings)
+			assert.Contains(t, err.Error(), c.want)
+		})
+	}
+}
+
+func TestAddressForSentinelClients(t *testing.T) {
+	for options, want := range map[string]string{
+		"listen: '0.0.0.0:6379'":                      "n1.example.com:6379",
+		"listen: '[::1]:6379'":                        "[::1]:6379",
+		"listen: ':6379', advertise: 'outside:16379'": "outside:16379",
+	} {
+		l, err := load(t, whole+"redis: {"+options+"}\n")
+		require.NoError(t, err)
+		l.Advertise = "n1.example.com:7411"
+		assert.Equal(t, want, l.RedisAddress())
+	}
+}
+
+func TestRedisForListedNetworks(t *testing.T) {
+	l, err := load(t, whole+"redis: {listen: ':6379', plain: true, anonymous: app, from: [10.0.0.0/8, '::1']}\n")
+	require.NoError(t, err)
+	require.NoError(t, l.Validate())
+	assert.Contains(t, l.Explain(), "10.0.0.0/8,::1/128")
+	assert.Contains(t, l.Redis.Warning(), "unencrypted")
+}
+
+// A node that is added to a cluster later has no list of members.
+func TestMembersMayBeMissing(t *testing.T) {
+	l, err := load(t, whole)
+	require.NoError(t, err)
+	l.Members = nil
+	require.NoError(t, l.Validate())
+}
+
+// The members have formed the cluster. Afterwards a node can move, and the list names its old address.
+func TestMembersCountOnlyForANewNode(t *testing.T) {
+	l, err := load(t, strings.Replace(whole, "listen: 127.0.0.1:7411", "listen: 10.0.0.8:7411", 1))
+	require.NoError(t, err)
+	require.ErrorContains(t, l.Validate(), "its address is 10.0.0.8:7411")
+	require.NoError(t, os.Mkdir(l.Data, 0o700))
+	identity, err := json.Marshal(disk.Identity{Cluster: "dev", Node: "n1", Epoch: 1})
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(l.Data, "identity.json"), append([]byte(`{"format":5,`), identity[1:]...), 0o600))
+	require.NoError(t, l.Validate())
+}
+
+func TestFlagsGoOverTheFile(t *testing.T) {
+	l, err := load(t, whole)
+	require.NoError(t, err)
+	require.NoError(t, l.Flags.Set("raft-heartbeat-timeout", "2s"))
+	require.NoError(t, l.Flags.Set("members", "n1=127.0.0.1:7411"))
+	require.NoError(t, l.Validate())
+	assert.Equal(t, 2*time.Second, l.Raft.HeartbeatTimeout)
+	assert.Len(t, l.Members, 1)
+	assert.Equal(t, "--raft-heartbeat-timeout", l.Origin("raft.heartbeat-timeout"))
+	assert.Equal(t, l.File+":2", l.Origin("cluster"))
+	assert.Equal(t, "default", l.Origin("raft.leader-lease"))
+
+	err = l.Flags.Set("raft-leader-lease", "1")
+	require.ErrorContains(t, err, "--raft-leader-lease")
+}
+
+// What Explain prints of each option can be read back.
+func TestPrintingAndParsingAreInverses(t *testing.T) {
+	l, err := load(t, whole)
+	require.NoError(t, err)
+	l.Flags.VisitAll(func(f *pflag.Flag) {
+		printed := f.Value.String()
+		if printed == "" {
+			return
+		}
+		again := New().Flags.Lookup(f.Name).Value
+		require.NoError(t, again.Set(printed), f.Name)
+		assert.Equal(t, printed, again.String(), f.Name)
+		assert.Contains(t, l.Explain(), keyOf(f)+":")
+	})
+}
+
+func TestEmptyFileSetsNothing(t *testing.T) {
+	l, err := load(t, "# nothing yet\n")
+	require.NoError(t, err)
+	assert.Equal(t, Default(), l.Settings)
+}
+
+func FuzzRead(f *testing.F) {
+	f.Add([]byte(whole))
+	f.Add([]byte("raft: &a\n  leader-lease: *a\n"))
+	f.Fuzz(func(_ *testing.T, data []byte) {
+		l := New()
+		if l.read(data) == nil {
+			_ = l.Validate()
+			_ = l.Explain()
+		}
+	})
+}
+
+func TestKeepLeasesIsAHold(t *testing.T) {
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	keep := KeepLeasesFlag(flags)
+	for _, bad := range []string{"-1s", "721h", "5"} {
+		require.Error(t, flags.Set("keep-leases", bad), bad)
+	}
+	require.NoError(t, flags.Set("keep-leases", "720h"))
+	require.Equal(t, 720*time.Hour, *keep)
+}

@@ -1,0 +1,206 @@
+package nodeconfig
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"lockstep/cmd/internal/cmdline"
+)
+
+type boolean bool
+
+func (v *boolean) Set(s string) error {
+	if s != "true" && s != "false" {
+		return fmt.Errorf("%q is neither true nor false", s)
+	}
+	*v = s == "true"
+	return nil
+}
+func (v *boolean) String() string { return strconv.FormatBool(bool(*v)) }
+func (v *boolean) Type() string   { return "bool" }
+
+type duration time.Duration
+
+func (v *duration) Set(s string) error {
+	d, err := cmdline.ParseDuration(s)
+	if err != nil {
+		if _, bare := strconv.ParseFloat(s, 64); bare == nil {
+			return fmt.Errorf("%q has no unit: write %sms or %ss", s, s, s)
+		}
+		return fmt.Errorf("%q is not a duration: use a value such as 750ms, 10s or 1h30m", s)
+	}
+	*v = duration(d)
+	return nil
+}
+func (v *duration) String() string { return time.Duration(*v).String() }
+func (v *duration) Type() string   { return "duration" }
+
+// timestamp is a time in the format of RFC 3339. The zero time is empty.
+type timestamp time.Time
+
+func (v *timestamp) Set(s string) error {
+	at, err := time.Parse(time.RFC3339, s)
+	if err != nil && s != "" {
+		return fmt.Errorf("%q is not a time: use a value such as 2026-05-01T03:00:00Z", s)
+	}
+	*v = timestamp(at)
+	return nil
+}
+
+func (v *timestamp) String() string {
+	if time.Time(*v).IsZero() {
+		return ""
+	}
+	return time.Time(*v).Format(time.RFC3339)
+}
+func (v *timestamp) Type() string { return "time" }
+
+type count uint64
+
+func (v *count) Set(s string) error {
+	n, err := strconv.ParseUint(s, 10, 64)
+	if err != nil {
+		return fmt.Errorf("%q is not a non-negative integer", s)
+	}
+	*v = count(n)
+	return nil
+}
+func (v *count) String() string { return strconv.FormatUint(uint64(*v), 10) }
+func (v *count) Type() string   { return "count" }
+
+// Bytes is an amount of storage.
+type Bytes uint64
+
+var units = []struct {
+	name string
+	size uint64
+}{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"B", 1}}
+
+// Set reads a whole number with one of the units B, KiB, MiB and GiB.
+func (v *Bytes) Set(s string) error {
+	for _, u := range units {
+		digits, ok := strings.CutSuffix(s, u.name)
+		if !ok {
+			continue
+		}
+		n, err := strconv.ParseUint(strings.TrimSpace(digits), 10, 64)
+		if err != nil || n > 1<<62/u.size {
+			break
+		}
+		*v = Bytes(n * u.size)
+		return nil
+	}
+	return fmt.Errorf("%q is not a size: use a value such as 16MiB or 1GiB", s)
+}
+
+// String formats the size in the largest unit that gives a whole number.
+func (v *Bytes) String() string {
+	for _, u := range units {
+		if n := uint64(*v); n >= u.size && n%u.size == 0 {
+			return strconv.FormatUint(n/u.size, 10) + u.name
+		}
+	}
+	return "0B"
+}
+
+// Type returns the placeholder for the value in the help text.
+func (v *Bytes) Type() string { return "size" }
+
+type level slog.Level
+
+func (v *level) Set(s string) error {
+	if err := (&choice{new(string), []string{"debug", "info", "warn", "error"}}).Set(s); err != nil {
+		return err
+	}
+	return (*slog.Level)(v).UnmarshalText([]byte(s))
+}
+func (v *level) String() string { return strings.ToLower(slog.Level(*v).String()) }
+func (v *level) Type() string   { return "level" }
+
+type choice struct {
+	field *string
+	of    []string
+}
+
+func (v *choice) Set(s string) error {
+	if !slices.Contains(v.of, s) {
+		return fmt.Errorf("%q is not one of %s%s", s, strings.Join(v.of, ", "), cmdline.DidYouMean(s, v.of))
+	}
+	*v.field = s
+	return nil
+}
+func (v *choice) String() string { return *v.field }
+func (v *choice) Type() string   { return strings.Join(v.of, "|") }
+
+type members map[string]string
+
+func (v *members) Set(s string) error {
+	read := make(map[string]string)
+	for part := range strings.SplitSeq(s, ",") {
+		node, address, ok := strings.Cut(strings.TrimSpace(part), "=")
+		if !ok || node == "" || address == "" {
+			return errors.New("write members as n1=host:port,n2=host:port")
+		}
+		if _, twice := read[node]; twice {
+			return fmt.Errorf("node %q is listed twice", node)
+		}
+		read[node] = address
+	}
+	*v = read
+	return nil
+}
+
+func (v *members) String() string {
+	var parts []string
+	for _, node := range slices.Sorted(maps.Keys(*v)) {
+		parts = append(parts, node+"="+(*v)[node])
+	}
+	return strings.Join(parts, ",")
+}
+func (v *members) Type() string { return "n1=host:port,..." }
+
+// principals lists names in the certificates of clients. A * at the end stands for any further
+// characters. A name may contain spaces, but no comma.
+type principals []string
+
+func (v *principals) Set(s string) error {
+	if s == "" {
+		*v = nil
+		return nil
+	}
+	var read []string
+	for part := range strings.SplitSeq(s, ",") {
+		part = strings.TrimSpace(part)
+		if part == "" {
+			return errors.New("write names as alice,bob")
+		}
+		if i := strings.IndexByte(part, '*'); i >= 0 && i < len(part)-1 {
+			return fmt.Errorf("%q: a * is allowed only at the end of a name", part)
+		}
+		read = append(read, part)
+	}
+	*v = read
+	return nil
+}
+func (v *principals) String() string { return strings.Join(*v, ",") }
+func (v *principals) Type() string   { return "name,..." }
+
+// paths is a list of lock paths, each of which may end in a *.
+type paths []string
+
+func (v *paths) Set(s string) error {
+	var read principals
+	if read.Set(s) != nil || slices.ContainsFunc(read, func(path string) bool { return path[0] != '/' }) {
+		return errors.New("write paths as /elections,/redis/0/leader:*")
+	}
+	*v = paths(read)
+	return nil
+}
+func (v *paths) String() string { return strings.Join(*v, ",") }
+func (v *paths) Type() string   { return "path,..." }

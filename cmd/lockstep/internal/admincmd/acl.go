@@ -1,0 +1,351 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/acledit"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/configfile"
+	"lockstep/internal/prose"
+)
+
+var (
+	// errLosses is returned for a change that takes away rights which are in use.
+	errLosses error = &cli.Error{
+		Text: "this takes away rights that are in use, so nothing was changed",
+		Code: cli.ExitNotAcquired,
+		Hint: "repeat the command with --yes to make the change anyway",
+	}
+	// errReadmits is returned for a file that would accept revoked certificates again.
+	errReadmits error = &cli.Error{
+		Text: "the file lacks some of the cluster's revocations, so nothing was changed",
+		Code: cli.ExitNotAcquired,
+		Hint: "to keep them revoked, add them to the file, as lockstep acl -o yaml prints them; otherwise add --yes",
+	}
+	// errFirstRule is returned for a first rule that would leave the cluster without an operator.
+	errFirstRule error = &cli.Error{Text: "this would be the first rule, and would leave nobody able to change rights", Code: cli.ExitUsage}
+)
+
+const rightsHelp = `
+
+RIGHTS is one or more of these, separated by commas:
+  read     list, explain and watch locks
+  acquire  acquire and convert locks; releasing needs no right
+  value    write the values of locks
+  force    take locks away from others
+  admin    everything, and the policy of the namespace; at / also members, rights and quotas
+Every right includes read.`
+
+func aclCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "acl",
+		SuggestFor: []string{"rights", "permissions", "auth"},
+		Short:      "Show or change which clients may do what",
+		Long: `Shows which principals have which rights. A principal is the name in a client's certificate.
+
+Without rules, every client may use every lock, and the option operators of the nodes says who may
+set the first rule. Once a rule exists, clients may do only what a
+rule allows, at its path and everywhere below. Anything that a client may not read is hidden from
+it. If you are not an operator, you see only the rules that apply to you.`,
+		Example: `  lockstep acl allow ops / admin          # the first rule: who is an operator
+  lockstep acl allow team-a /team-a       # team-a owns the namespace /team-a
+  lockstep acl test team-b acquire /team-a/deploy
+  lockstep acl usage                      # who uses how much
+  lockstep acl -o yaml > rights.yaml; vi rights.yaml; lockstep acl load rights.yaml --dry-run`,
+		Args: cmdline.NoSubcommand,
+	}
+	listACL(conn, out, cmd)
+	list := &cobra.Command{
+		Use: "list", Short: "Show which clients may do what", Long: `The same as "lockstep acl".`,
+		Example: `  lockstep acl list -o yaml`, Args: cli.ExactArgs(),
+	}
+	listACL(conn, out, list)
+	cmd.AddCommand(list, allowCommand(conn, out), disallowCommand(conn, out), testACLCommand(conn, out), loadACLCommand(conn, out),
+		quotaCommand(conn, out), revokeCommand(conn, out), usageCommand(conn, out), leftCommand(conn, out))
+	return cmd
+}
+
+func listACL(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
+	read := cli.AddReadFlags(conn, cmd)
+	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
+		found, err := admin.New(c).Access(ctx, read.Options()...)
+		if err != nil {
+			return err
+		}
+		return render.WriteAccess(out.Stdout, *read.Format, render.NewAccess(found))
+	})
+}
+
+// aclFlags holds the flags of all commands that change the access control list.
+type aclFlags struct {
+	format      *render.Format
+	dryRun, yes bool
+	// version, unless it is 0, is from file. The list that "lockstep acl" shows must still have it.
+	file    string
+	version uint64
+}
+
+func addACLFlags(cmd *cobra.Command) *aclFlags {
+	f := &aclFlags{format: render.OutputFlag(cmd)}
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what would change and who would lose rights, without changing anything")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "change it even if that takes away rights that are in use, or your own operator rights")
+	return f
+}
+
+const lossHelp = `
+
+If the change takes away a right that is in use, the command says so and needs --yes.
+Holders then keep their locks until they release them, and waiting requests end with an error.
+To take a lock away at once: lockstep release PATH --force.`
+
+func allowCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "allow PRINCIPAL PATH [RIGHTS]",
+		SuggestFor: []string{"add", "grant", "set"},
+		Short:      "Give rights to a client",
+		Long: `Gives rights to a principal, at PATH and everywhere below it, in addition to its existing rights.
+The default is admin, so that a team owns its namespace. A * at the end of PRINCIPAL matches any
+suffix, and * alone matches every client.` + rightsHelp + `
+
+The first rule must name an operator, because from then on all others may do only what rules
+allow. To prepare all rules first and set them at once: lockstep acl load --help.`,
+		Example: `  lockstep acl allow ops / admin
+  lockstep acl allow team-a /team-a
+  lockstep acl allow 'ci-*' /builds acquire,value`,
+		Args: cli.MinArgs(2, "PRINCIPAL", "PATH or /", "RIGHTS"),
+	}
+	flags := addACLFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		rule := admin.AccessRule{Principal: args[0], Path: args[1], Rights: admin.RightAdmin}
+		if err := checkRulePath(cmd, rule.Path); err != nil {
+			return err
+		}
+		switch {
+		case len(args) == 3:
+			var err error
+			rule.Rights, err = admin.ParseRights(args[2])
+			if err != nil {
+				return cli.Usagef("lockstep acl allow: %w", err)
+			}
+		case rule.Path == "/":
+			return cli.Usagef("lockstep acl allow: RIGHTS is missing: at /, say what %q may do everywhere, for example read; "+
+				"admin makes it an operator",
+				rule.Principal)
+		}
+		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
+			if len(now.Rules) == 0 && (rule.Path != "/" || rule.Rights&admin.RightAdmin == 0) {
+				return admin.ACL{}, fmt.Errorf("%w; first name an operator, such as yourself: lockstep acl allow %s / admin",
+					errFirstRule, prose.ShellQuote(now.Principal))
+			}
+			return acledit.Allow(now.ACL, rule), nil
+		})
+	}
+	return cmd
+}
+
+func disallowCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "remove PRINCIPAL [PATH]",
+		SuggestFor: []string{"delete", "deny", "disallow", "rm"},
+		Short:      "Take rights away from a client",
+		Long: `Removes the rule for a principal at PATH, or all its rules. PRINCIPAL is written as "lockstep acl"
+shows it.` + lossHelp,
+		Example: `  lockstep acl remove team-a /shared --dry-run
+  lockstep acl remove team-a`,
+		Args: cli.MinArgs(1, "PRINCIPAL", "PATH or /"),
+	}
+	flags := addACLFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		principal, path := args[0], cli.OptionalArg(args, 1)
+		if err := checkRulePath(cmd, path); err != nil && len(args) == 2 {
+			return err
+		}
+		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
+			next := acledit.Remove(now.ACL, principal, path)
+			if len(next.Rules) == len(now.Rules) {
+				return next, cli.Usagef("lockstep acl remove: no such rule; to see all rules: lockstep acl")
+			}
+			return next, nil
+		})
+	}
+	return cmd
+}
+
+func testACLCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var file string
+	cmd := &cobra.Command{
+		Use:        "test PRINCIPAL RIGHT PATH",
+		SuggestFor: []string{"can", "check", "can-i"},
+		Short:      "Check whether a client may do something, and by which rule",
+		Long: `Checks whether a principal has a right at PATH, and which rule gives it. With --file, it uses the
+rules in a file and needs no cluster.` + rightsHelp + `
+
+Exit codes: 0 the principal has the right; 77 it does not.`,
+		Example: `  lockstep acl test team-a acquire /team-a/deploy
+  lockstep acl test team-a force /team-b/x --file rights.yaml`,
+		Args: cli.ExactArgs("PRINCIPAL", "RIGHT", "PATH or /"),
+	}
+	read := cli.AddReadFlags(conn, cmd)
+	cmd.Flags().StringVar(&file, "file", "", "test the rules of this `file`, in the format of \"lockstep acl -o yaml\"")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		right, err := admin.ParseRights(args[1])
+		if err == nil && strings.Contains(args[1], ",") {
+			err = errors.New("test one right at a time")
+		}
+		if err != nil {
+			return cli.Usagef("lockstep acl test: %w", err)
+		}
+		if err := checkRulePath(cmd, args[2]); err != nil {
+			return err
+		}
+		if file != "" {
+			list, _, err := readACL(file)
+			if err != nil {
+				return err
+			}
+			return testACL(out, *read.Format, list, args[0], right, args[2])
+		}
+		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			now, err := admin.New(c).Access(ctx, read.Options()...)
+			if err != nil {
+				return err
+			}
+			if !now.Operator && now.Principal != args[0] {
+				return &client.Error{
+					Op: "test the rights of " + args[0], Err: client.ErrNotPermitted, Reason: client.ReasonForbidden,
+					Detail: fmt.Sprintf("%q is not an operator, and can only test its own rights", now.Principal),
+				}
+			}
+			return testACL(out, *read.Format, now.ACL, args[0], right, args[2])
+		})
+	}
+	return cmd
+}
+
+func testACL(out cli.Output, format render.Format, list admin.ACL, principal string, right admin.Rights, path string) error {
+	by, allowed := acledit.May(list, principal, right, path)
+	if err := render.WriteAccessTest(out.Stdout, format,
+		render.AccessTest{Principal: principal, Right: right, Path: path, Allowed: allowed, Rule: by}); err != nil {
+		return err
+	}
+	if !allowed {
+		return cli.ExitError(cli.ExitNotPermitted)
+	}
+	return nil
+}
+
+func loadACLCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "load FILE",
+		SuggestFor: []string{"apply", "import", "replace"},
+		Short:      "Replace all rules, quotas and revocations with those in a file",
+		Long: `Atomically replaces the whole list with the contents of a file. The file has the format that
+"lockstep acl" prints with -o yaml or -o json; - reads standard input. If the file names a
+version, it must match the current one, so that concurrent changes are not lost. Passwords are not
+affected.
+
+A file without rules opens every lock to every client again, and needs --yes. So does a file without
+a revocation that the cluster has, because it accepts these certificates again.` + lossHelp,
+		Example: `  lockstep acl -o yaml > rights.yaml
+  lockstep acl load rights.yaml --dry-run
+  lockstep acl load rights.yaml`,
+		Args: cli.ExactArgs("FILE"),
+	}
+	flags := addACLFlags(cmd)
+	keep := cmd.Flags().Bool("keep-revocations", false, "keep the cluster's revocations, too; use it if a deployment loads the file")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		loaded, version, err := readACL(args[0])
+		if err != nil {
+			return err
+		}
+		flags.file, flags.version = args[0], version
+		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
+			next := loaded
+			if *keep {
+				for _, r := range acledit.Readmitted(now.ACL, loaded) {
+					next = acledit.Revoke(next, r)
+				}
+			}
+			if ended := acledit.Readmitted(now.ACL, next); len(ended) > 0 && !flags.yes && !flags.dryRun {
+				for _, r := range ended {
+					out.Notef("%s would be accepted again.", render.Certificates(r))
+				}
+				printAffectedPasswords(out, now, next)
+				return next, errReadmits
+			}
+			return next, nil
+		})
+	}
+	return cmd
+}
+
+// readACL reads a list from a file, or from standard input if name is "-".
+func readACL(name string) (list admin.ACL, version uint64, err error) {
+	var data []byte
+	if name == "-" {
+		data, err = io.ReadAll(os.Stdin)
+	} else {
+		data, err = configfile.Read(name)
+	}
+	if err != nil {
+		return list, 0, fmt.Errorf("%w cannot be read: %w", acledit.ErrFile, err)
+	}
+	return acledit.Parse(data)
+}
+
+func checkRulePath(cmd *cobra.Command, path string) error {
+	if path == "/" {
+		return nil
+	}
+	return cli.CheckPath(cmd.CommandPath(), path)
+}
+
+// accessAsOperator returns the whole access control list, or an error for op if the client is not an operator.
+func accessAsOperator(ctx context.Context, c client.Target, op string, options ...client.ReadOption) (*admin.Access, error) {
+	now, err := admin.New(c).Access(ctx, options...)
+	if err == nil && !now.Operator {
+		detail := fmt.Sprintf("%q is not an operator of this cluster", now.Principal)
+		if len(now.Rules) == 0 {
+			detail += "; until a cluster has rights, the option operators of its nodes names them"
+		}
+		return nil, &client.Error{Op: op, Err: client.ErrNotPermitted, Reason: client.ReasonForbidden, Detail: detail}
+	}
+	return now, err
+}
+
+// difference returns the entries of the first list that are not in the second.
+func difference[T comparable](of, from []T) []T {
+	return slices.DeleteFunc(append([]T{}, of...), func(r T) bool { return slices.Contains(from, r) })
+}
+
+// losses predicts which principals would lose a right that they are using.
+func losses(ctx context.Context, c *client.Cluster, before, after admin.ACL) ([]acledit.Loss, error) {
+	if slices.Equal(before.Rules, after.Rules) {
+		return nil, nil
+	}
+	sessions, err := c.ListSessions(ctx).Collect()
+	if err != nil {
+		return nil, err
+	}
+	locks, err := c.ListLocks(ctx, "/").Collect()
+	if err != nil {
+		return nil, err
+	}
+	waiters, err := c.ListWaiters(ctx, "/").Collect()
+	if err != nil {
+		return nil, err
+	}
+	return acledit.Losses(before, after, sessions, locks, waiters), nil
+}

@@ -1,0 +1,137 @@
+package admincmd
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/query"
+)
+
+func usageCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "usage",
+		Short: "Show what each principal uses",
+		Long: `Shows what each principal uses, next to its quotas: open sessions; leases; locks that it holds,
+waits for or has left behind; waiting requests; values and rules; and the memory that all this
+takes. Locks left behind are persistent locks and lock delays that outlived their sessions.
+
+Operators see the 1,000 principals with the highest usage. Other clients see only themselves.` + cli.StaleHelp,
+		Example: `  lockstep acl usage
+  lockstep acl usage -o json | jq '.principals[0]'`,
+		Args: cli.ExactArgs(),
+	}
+	read := cli.AddReadFlags(conn, cmd)
+	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
+		return query.PrintAll(ctx, c, out, read, "/", func(c *client.Cluster, out cli.Output, format render.Format) error {
+			found, err := admin.New(c).Access(ctx, read.Options()...)
+			if err != nil {
+				return err
+			}
+			return render.WriteUsage(out.Stdout, format, render.NewUsage(found))
+		})
+	})
+	return cmd
+}
+
+// maxConcurrentFrees bounds the concurrent requests of "acl leftovers --free".
+const maxConcurrentFrees = 60
+
+func leftCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var prefix string
+	var free bool
+	cmd := &cobra.Command{
+		Use:   "leftovers [PRINCIPAL]",
+		Short: "Show or free what outlived its session",
+		Long: `Lists what outlives the session that made it, and the principal that is charged for it: persistent
+locks, lock delays, values of locks, and rules of namespaces.
+
+With --free, removes everything that it lists, for example after a team is gone: it frees the locks,
+clears the values, and removes the rules. Lock delays expire on their own within an hour.
+
+Exit codes: 0, or 75 if something could not be freed, such as the value of a lock that is held.` + cli.StaleHelp,
+		Example: `  lockstep acl leftovers
+  lockstep acl leftovers team-a --at /shared
+  lockstep acl leftovers team-a --free`,
+		Args: cobra.MaximumNArgs(1),
+	}
+	read := cli.AddReadFlags(conn, cmd)
+	cmd.Flags().StringVar(&prefix, "at", "/", "only at and below this `path`")
+	cmd.Flags().BoolVar(&free, "free", false, "remove everything that is listed; needs PRINCIPAL")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		principal := cli.OptionalArg(args, 0)
+		if free && principal == "" {
+			return cli.Usagef("lockstep acl leftovers: PRINCIPAL is missing: --free requires one")
+		}
+		if err := cli.PrefixArg(cmd, []string{prefix}); err != nil {
+			return err
+		}
+		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			if free {
+				ctx = cmd.Context() // it takes minutes to list and free a million locks
+			}
+			return query.PrintAll(ctx, c, out, read, prefix, func(c *client.Cluster, out cli.Output, format render.Format) error {
+				var remover *client.Session
+				if free {
+					var err error
+					remover, err = c.NewSession(ctx, client.WithLabel(cli.Label("acl leftovers")))
+					if err != nil {
+						return err
+					}
+					defer cli.EndSession(out, remover)
+				}
+				var l render.Leftovers
+				all, info, err := admin.New(c).ListLeftovers(ctx, prefix, principal, read.Options()...)
+				l.Read = info
+				if err != nil {
+					return err
+				}
+				for _, x := range all {
+					l.Leftovers = append(l.Leftovers, render.Leftover{Leftover: x})
+				}
+				if free {
+					if err := freeLeftovers(ctx, admin.InSession(remover), l.Leftovers); err != nil {
+						return err
+					}
+				}
+				if err := render.WriteLeftovers(out.Stdout, format, l); err != nil {
+					return err
+				}
+				if slices.ContainsFunc(l.Leftovers, func(x render.Leftover) bool { return x.Problem != "" }) {
+					return cli.ExitError(cli.ExitNotAcquired)
+				}
+				return nil
+			})
+		})
+	}
+	return cmd
+}
+
+// freeLeftovers removes what was left behind, and records what could not be removed. The order matters: the value of a held lock
+// cannot be cleared, and some rules cannot change while their namespace has locks.
+func freeLeftovers(ctx context.Context, operator *admin.Client, all []render.Leftover) error {
+	for _, kind := range []admin.LeftoverKind{admin.LeftoverLock, admin.LeftoverValue, admin.LeftoverRules} {
+		var freeing errgroup.Group
+		freeing.SetLimit(maxConcurrentFrees)
+		for i := range all {
+			if x := &all[i]; x.Kind == kind {
+				freeing.Go(func() error {
+					err := operator.Free(ctx, x.Leftover)
+					x.Freed = err == nil
+					if err != nil {
+						x.Problem = cli.Message(err)
+					}
+					return nil
+				})
+			}
+		}
+		_ = freeing.Wait() // each problem is recorded
+	}
+	return context.Cause(ctx)
+}

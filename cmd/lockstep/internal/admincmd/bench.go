@@ -1,0 +1,173 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/bench"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/clientconfig"
+	"lockstep/internal/localcluster"
+)
+
+// startTimeout bounds how long a cluster started for a measurement may take to elect a leader.
+const startTimeout = 60 * time.Second
+
+type benchFlags struct {
+	clients     []int
+	connections int
+	locks       int
+	each        bool
+	binary      string
+	cfg         bench.Config
+	format      *render.Format
+}
+
+func benchCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	f := &benchFlags{cfg: bench.DefaultConfig()}
+	cmd := &cobra.Command{
+		Use:   "bench",
+		Short: "Measure acquire-release pairs per second",
+		Long: `Runs clients that acquire and release locks as fast as they can, each in its own session. It
+prints how many acquire-release pairs they complete per second, with the lowest and highest
+run, and the latency of each operation. All other figures are medians over the runs.
+
+Each client uses a separate lock, unless --locks sets how many locks they contend for. The
+sessions share --connections connections. --each adds a row with one connection per client for
+every row that has more clients than connections.`,
+		Example: `  lockstep bench
+  lockstep bench --clients 1,64 --runs 5 --duration 10s
+  lockstep bench --clients 50 --locks 10 -o json
+  lockstep bench --cluster-binary bin/lockstepd`,
+		Args: cli.ExactArgs(),
+		RunE: func(cmd *cobra.Command, _ []string) error { return runBench(cmd.Context(), conn, out, f) },
+	}
+	flags := cmd.Flags()
+	flags.IntSliceVar(&f.clients, "clients", []int{1, 16, 64, 256}, "numbers of clients to measure, one row each")
+	flags.IntVar(&f.connections, "connections", 4, "how many connections the clients share at most")
+	flags.IntVar(&f.locks, "locks", 0, "how many locks the clients contend for; 0: one lock per client")
+	flags.BoolVar(&f.each, "each", false, "also measure with one connection per client")
+	flags.IntVar(&f.cfg.Runs, "runs", f.cfg.Runs, "how many times to measure each row")
+	flags.DurationVar(&f.cfg.Duration, "duration", f.cfg.Duration, "duration of one measurement")
+	flags.DurationVar(&f.cfg.Warmup, "warmup", f.cfg.Warmup, "warm-up before each measurement, not counted")
+	flags.StringVar(&f.cfg.Prefix, "prefix", f.cfg.Prefix, "path below which the clients take locks")
+	flags.StringVar(&f.binary, "cluster-binary", "", "start a temporary cluster with this `lockstepd` and measure it")
+	f.format = render.OutputFlag(cmd)
+	return cmd
+}
+
+func runBench(ctx context.Context, conn *cli.Connector, out cli.Output, f *benchFlags) error {
+	for _, n := range f.clients {
+		f.cfg.Rows = append(f.cfg.Rows, bench.Row{Clients: n, Connections: min(n, f.connections), Locks: f.locks})
+	}
+	for _, n := range f.clients {
+		if f.each && n > f.connections { // with fewer clients each has its own connection already
+			f.cfg.Rows = append(f.cfg.Rows, bench.Row{Clients: n, Locks: f.locks})
+		}
+	}
+	if err := f.cfg.Validate(); err != nil {
+		return cli.Usagef("lockstep bench: %w", err)
+	}
+	if f.binary != "" {
+		stop, err := startCluster(ctx, conn, out, f.binary)
+		if err != nil {
+			return err
+		}
+		defer stop()
+	}
+	var m measurement
+	var err error
+	m.Rows, err = bench.Run(ctx, f.cfg, conn.OpenPool, func(row bench.Row, run int) {
+		fmt.Fprintf(out.Stderr, "%d clients, run %d of %d ...\n", row.Clients, run, f.cfg.Runs)
+	})
+	if err != nil {
+		return err
+	}
+	return writeMeasurement(out, *f.format, m)
+}
+
+// measurement is the complete output of bench.
+type measurement struct {
+	Rows []bench.Measurement `json:"rows"`
+}
+
+func writeMeasurement(out cli.Output, format render.Format, m measurement) error {
+	if format != render.Table {
+		return render.Document(out.Stdout, format, m)
+	}
+	return bench.WriteTable(out.Stdout, m.Rows)
+}
+
+// startCluster starts a cluster in a temporary directory and points this command to it. stop ends
+// the cluster and removes the directory.
+func startCluster(ctx context.Context, conn *cli.Connector, out cli.Output, binary string) (stop func(), err error) {
+	dir, err := os.MkdirTemp("", "lockstep-bench-")
+	if err != nil {
+		return nil, err
+	}
+	data := filepath.Join(dir, "data")
+	log, err := os.Create(filepath.Join(dir, "log"))
+	if err != nil {
+		return nil, err
+	}
+	daemon, err := startDaemon(binary, data, log)
+	if err != nil {
+		_ = os.RemoveAll(dir)
+		return nil, fmt.Errorf("lockstep bench: start a cluster: %w", err)
+	}
+	stop = func() {
+		daemon.Signal(syscall.SIGTERM)
+		<-daemon.Ended()
+		_ = log.Close()
+		_ = os.RemoveAll(dir)
+	}
+	conn.Target = clientconfig.Request{
+		DataDir: data, Cluster: conn.Target.Cluster, ConfigFile: conn.Target.ConfigFile, Transport: conn.Target.Transport,
+	}
+	for _, name := range []string{clientconfig.EnvEndpoints, clientconfig.EnvCA, clientconfig.EnvCert, clientconfig.EnvKey} {
+		_ = os.Unsetenv(name) // they point to another cluster
+	}
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	for {
+		err := conn.Do(ctx, checkReady)
+		if err == nil {
+			return stop, nil
+		}
+		if !cli.Sleep(ctx, cli.PollInterval) {
+			_, _ = fmt.Fprintf(out.Stderr, "see the cluster's log: %s\n", log.Name())
+			daemon.Signal(syscall.SIGTERM)
+			return nil, fmt.Errorf("lockstep bench: the cluster did not start: %w", err)
+		}
+	}
+}
+
+// startDaemon starts a development cluster that does not outlive this process.
+func startDaemon(binary, data string, log *os.File) (*localcluster.Process, error) {
+	path, err := exec.LookPath(binary)
+	if err != nil && !errors.Is(err, exec.ErrDot) {
+		return nil, err
+	}
+	return localcluster.StartProcess(localcluster.Command{
+		Path: path, Args: []string{"dev", "--data", data}, Line: func(line []byte) { _, _ = log.Write(line) },
+	})
+}
+
+// checkReady returns an error unless a session can be opened and ended.
+func checkReady(ctx context.Context, c *client.Client) error {
+	s, err := c.NewSession(ctx)
+	if err != nil {
+		return err
+	}
+	return s.End(ctx)
+}

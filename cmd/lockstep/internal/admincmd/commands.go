@@ -1,0 +1,22 @@
+package admincmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+// Commands returns the commands that the help lists under "Operate the cluster".
+func Commands(conn *cli.Connector, out cli.Output) []*cobra.Command {
+	return []*cobra.Command{
+		statusCommand(conn, out),
+		conn.PerCluster(membersCommand(conn, out)),
+		policyCommand(conn, out),
+		aclCommand(conn, out),
+		passwordsCommand(conn, out),
+		routesCommand(conn, out),
+		conn.PerCluster(backupCommand(conn, out)),
+		conn.PerCluster(reportCommand(conn, out)),
+		benchCommand(conn, out),
+	}
+}

@@ -1,0 +1,101 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+var (
+	// errChangeUnknown is returned when the outcome of a membership change is unknown.
+	errChangeUnknown error = &cli.Error{
+		Text: "the members may or may not have been changed",
+		Code: cli.ExitUnavailable,
+		Hint: "see the members: lockstep members; it is safe to repeat the command",
+	}
+	// errNoMajority is returned when no leader is available to change the members.
+	errNoMajority error = &cli.Error{
+		Text: "only a majority of the voters can change the members",
+		Code: cli.ExitUnavailable,
+		Hint: "start a majority of the nodes, each with its own disk; to see which are running: lockstep status",
+	}
+)
+
+func membersCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "members",
+		SuggestFor: []string{"member", "peers"},
+		Short:      "Show or change the members of the cluster",
+		Long: `Shows the members of the cluster as the leader sees them: whether each has a vote, whether its
+disk is known, and whether it is connected.
+
+The cluster knows each member's disk by an ID. A node that returns with another disk has lost
+data that it acknowledged, so the cluster refuses it until you run "lockstep members replace".
+
+The cluster refuses a change that would make it unavailable, and says what to do instead. A
+refused change has no effect. It is safe to repeat each of these commands.
+
+Exit codes: 0 the change is complete; 69 a majority of the voters is not responding; 75 the cluster
+refuses the change.`,
+		Example: `  lockstep members
+  lockstep members add n4 10.0.0.4:7411
+  lockstep members replace n3                       # it returns with a new disk
+  lockstep members replace n3 n6 10.0.0.6:7411      # it never returns
+  lockstep members -o json | jq -r '.members[] | select(.leader) | .node'`,
+		Args: cmdline.NoSubcommand,
+	}
+	listMembers(conn, out, cmd)
+	list := &cobra.Command{
+		Use: "list", Short: "Show the members of the cluster", Long: `The same as "lockstep members".`,
+		Example: `  lockstep members list -o yaml`, Args: cli.ExactArgs(),
+	}
+	listMembers(conn, out, list)
+	cmd.AddCommand(list, addMemberCommand(conn, out), promoteMemberCommand(conn, out), demoteMemberCommand(conn, out),
+		replaceMemberCommand(conn, out), applyMembersCommand(conn, out),
+		setAddressCommand(conn, out), transferCommand(conn, out), removeMemberCommand(conn, out))
+	for _, change := range cmd.Commands() {
+		if change != list { // several people may share an operator's certificate
+			change.PreRun = func(*cobra.Command, []string) { conn.Label = cli.Label("members") }
+		}
+	}
+	return cmd
+}
+
+// listMembers makes cmd list the members.
+func listMembers(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
+	format := render.OutputFlag(cmd)
+	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
+		members, err := admin.New(c).ListMembers(ctx)
+		if err != nil {
+			return err
+		}
+		return render.WriteMembers(out.Stdout, *format, members)
+	})
+}
+
+func memberOf(members []admin.MemberInfo, node string) (m admin.MemberInfo, found bool) {
+	if i := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return m.Node == node }); i >= 0 {
+		return members[i], true
+	}
+	return admin.MemberInfo{}, false
+}
+
+// changeError adds to an error whether the members may have been changed.
+func changeError(err error) error {
+	switch {
+	case errors.Is(err, client.ErrOutcomeUnknown):
+		return fmt.Errorf("%w: %w", errChangeUnknown, err)
+	case errors.Is(err, client.ErrUnavailable):
+		return fmt.Errorf("%w: %w", errNoMajority, err)
+	}
+	return err
+}

@@ -1,0 +1,244 @@
+package admincmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/internal/validate"
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+// probeTimeout is how long a member that the leader does not reach may take to say whether its disk is empty.
+const probeTimeout = 3 * time.Second
+
+// minTolerant is the smallest number of voters that tolerates a failure.
+const minTolerant = 3
+
+func applyMembersCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "apply NODE=ADDRESS...",
+		Short: "Make the listed nodes the voters of the cluster",
+		Long: `Takes the complete list of the voters that you want, and changes what differs:
+
+  1. It adds the listed nodes that have no vote, and admits the new disk of each listed member that
+     is running on an empty one.
+  2. It waits until these nodes have caught up and vote.
+  3. It removes the voters that are not listed. Keep them running until then.
+
+Replicas that are not listed stay, and so do listed voters that are down. The command refuses a
+list that has none of the current voters, or another address for a member. It removes no working
+voter while a listed one is down, and leaves fewer than three only with --yes.
+
+It is safe to repeat, so a deployment can run it each time. If you interrupt it, run it again.`,
+		Example: `  lockstep members apply n1=10.0.0.1:7411 n2=10.0.0.2:7411 n4=10.0.0.4:7411`,
+		Args:    cobra.ArbitraryArgs,
+	}
+	noWait := cmd.Flags().Bool("no-wait", false, "stop instead of waiting for a node; no voter is removed then")
+	yes := cmd.Flags().Bool("yes", false, "confirm a list of fewer than three voters, which tolerate no failure")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		wanted, err := parseVoters(args)
+		if err != nil {
+			return cli.Usagef("lockstep members apply: %w", err)
+		}
+		c, err := conn.Open(cmd.Context())
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		return changeError((&reconciler{admin: admin.New(c), out: out, wanted: wanted, allowFew: *yes}).run(cmd.Context(), *noWait))
+	}
+	return cmd
+}
+
+// parseVoters parses arguments of the form NODE=ADDRESS.
+func parseVoters(args []string) ([]client.Member, error) {
+	if len(args) == 0 {
+		return nil, errors.New("the voters are missing: list each as NODE=ADDRESS")
+	}
+	var voters []client.Member
+	for _, arg := range args {
+		node, address, found := strings.Cut(arg, "=")
+		if !found {
+			return nil, fmt.Errorf("%q has no address: want NODE=ADDRESS", arg)
+		}
+		if err := errors.Join(validate.NodeID(node), validate.Address(address)); err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(voters, func(m client.Member) bool { return m.Node == node || m.Address == address }) {
+			return nil, fmt.Errorf("%q repeats a name or an address", arg)
+		}
+		voters = append(voters, client.Member{Node: node, Address: address})
+	}
+	return voters, nil
+}
+
+// reconciler changes the voters of a cluster into the wanted ones. It keeps no progress: each round starts from the leader's list.
+type reconciler struct {
+	admin  *admin.Client
+	out    cli.Output
+	wanted []client.Member
+	// allowFew permits shrinking to fewer than minTolerant voters.
+	allowFew bool
+}
+
+func (r *reconciler) run(ctx context.Context, noWait bool) error {
+	for printed := ""; ; {
+		members, err := r.admin.ListMembers(ctx)
+		if err != nil {
+			return err
+		}
+		if why := r.conflict(members); why != "" {
+			return refusedList(why)
+		}
+		if i := slices.IndexFunc(members, r.isLeftover); i >= 0 {
+			if err := r.remove(ctx, members[i].Node); err != nil {
+				return err
+			}
+			continue
+		}
+		joining, err := r.admit(ctx, members)
+		if err != nil {
+			return err
+		}
+		if len(joining) == 0 {
+			return r.finish(ctx, members)
+		}
+		names := strings.Join(joining, ", ")
+		if noWait {
+			return render.Fprintf(r.out.Stdout, "Still without a vote: %s. Run this command again to finish.\n", names)
+		}
+		if names != printed {
+			printed = names
+			r.out.Notef("waiting for %s to start and catch up", names)
+		}
+		if !cli.Sleep(ctx, cli.PollInterval) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (r *reconciler) isWanted(node string) bool {
+	return slices.ContainsFunc(r.wanted, func(w client.Member) bool { return w.Node == node })
+}
+
+// isLeftover reports whether a member is still joining from an earlier list. It may occupy the address of a wanted node.
+func (r *reconciler) isLeftover(m admin.MemberInfo) bool {
+	return m.Joining && !m.Voter && !r.isWanted(m.Node)
+}
+
+func refusedList(why string) error {
+	return &client.Error{Op: "apply members", Err: client.ErrInvalid, Reason: client.ReasonMembership, Detail: why}
+}
+
+// conflict returns why the list is probably a mistake, or "".
+func (r *reconciler) conflict(members []admin.MemberInfo) string {
+	for _, w := range r.wanted {
+		if m, found := memberOf(members, w.Node); found && m.Address != w.Address {
+			return fmt.Sprintf("%s is at %s; to move it, run `lockstep members set-address %s %s`", m.Node, m.Address, m.Node, w.Address)
+		}
+	}
+	if !slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Voter && r.isWanted(m.Node) }) {
+		return "the list has none of the current voters; list those that stay, too, or use `lockstep members add`"
+	}
+	removes := slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Voter && !r.isWanted(m.Node) })
+	if removes && len(r.wanted) < minTolerant && !r.allowFew {
+		return "fewer than three voters tolerate no failure; list all that stay, or confirm it with --yes"
+	}
+	return ""
+}
+
+// admit lets the wanted nodes join, and returns those that do not vote yet.
+func (r *reconciler) admit(ctx context.Context, members []admin.MemberInfo) (joining []string, err error) {
+	for _, w := range r.wanted {
+		m, found := memberOf(members, w.Node)
+		switch {
+		case !found || m.Replica():
+			r.out.Notef("adding %s as a voter", w.Node)
+			_, err = r.admin.AddMember(ctx, w.Node, w.Address)
+		case r.lostDisk(ctx, m):
+			r.out.Notef("%s is running on an empty disk, which replaces its old one", w.Node)
+			_, err = r.admin.ReplaceMember(ctx, w.Node)
+		case goalVoter.met(m):
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		joining = append(joining, w.Node)
+	}
+	return joining, nil
+}
+
+// lostDisk reports whether a member says itself that it has no data. Silence is no reason to give up its disk.
+func (r *reconciler) lostDisk(ctx context.Context, m admin.MemberInfo) bool {
+	if m.Connected || m.Disk == "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	status, err := r.admin.Status(ctx, m.Address)
+	return err == nil && status.Node == m.Node && status.ClusterID == "" && status.Waits != ""
+}
+
+// finish removes the voters that are not wanted, and prints the result.
+func (r *reconciler) finish(ctx context.Context, members []admin.MemberInfo) error {
+	down := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return !m.Connected && r.isWanted(m.Node) })
+	leaving := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return m.Connected && m.Voter && !r.isWanted(m.Node) })
+	if down >= 0 && leaving >= 0 {
+		return refusedList(fmt.Sprintf("%s does not answer the leader, so no voter was removed; repair it, or list %s instead",
+			members[down].Node, members[leaving].Node))
+	}
+	slices.SortStableFunc(members, func(a, b admin.MemberInfo) int { return cmp.Compare(removalRank(a), removalRank(b)) })
+	var voters []admin.MemberInfo
+	for _, m := range members {
+		switch {
+		case r.isWanted(m.Node):
+			voters = append(voters, m)
+			if !m.Connected {
+				r.out.Notef("%s does not answer the leader; to see why: lockstep status", m.Node)
+			}
+		case !m.Replica():
+			if err := r.remove(ctx, m.Node); err != nil {
+				return err
+			}
+		}
+	}
+	var names []string
+	for _, w := range r.wanted {
+		names = append(names, w.Node)
+	}
+	if err := render.Fprintf(r.out.Stdout, "Voters: %s\n", strings.Join(names, ", ")); err != nil {
+		return err
+	}
+	return adviseOnVoters(r.out, voters)
+}
+
+func (r *reconciler) remove(ctx context.Context, node string) error {
+	if _, err := r.admin.RemoveMember(ctx, node); err != nil {
+		return err
+	}
+	r.out.Notef("removed %s; stop it if it is still running", node)
+	return nil
+}
+
+// removalRank orders members by how much the cluster needs them. It refuses to remove a working voter while another one joins.
+func removalRank(m admin.MemberInfo) int {
+	switch {
+	case m.Leader:
+		return 2
+	case m.Connected && !m.Joining:
+		return 1
+	default:
+		return 0
+	}
+}

@@ -1,0 +1,253 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/internal/validate"
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+const waitHelp = `
+
+The command waits until the change is complete, as long as the service answers. If you interrupt
+it, the change still takes effect.`
+
+func addMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "add NODE ADDRESS",
+		Short: "Add a node to the cluster",
+		Long: `Adds the node, which the others reach at ADDRESS. It gets a vote automatically once it is
+running and has caught up with the log. Start it on an empty data directory, with the name of
+the cluster and without a list of members.
+
+With --replica, the node gets no vote. It has all data, and serves watches and stale reads, for
+example in another region. "lockstep members promote" gives it a vote later.` + waitHelp,
+		Example: `  lockstep members add n4 10.0.0.4:7411
+  lockstepd serve --config n4.yaml      # on the machine of n4`,
+		Args: cli.ExactArgs("NODE", "ADDRESS"),
+	}
+	noWait := addNoWaitFlag(cmd)
+	replica := cmd.Flags().Bool("replica", false, "add the node without a vote")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		node, address := args[0], args[1]
+		if err := errors.Join(validate.NodeID(node), validate.Address(address)); err != nil {
+			return cli.Usagef("lockstep members add: %w", err)
+		}
+		goal, add := goalVoter, (*admin.Client).AddMember
+		vote := "without a vote yet"
+		if *replica {
+			vote = "without a vote"
+			goal, add = goalReplica, (*admin.Client).AddReplica
+		}
+		change := func(ctx context.Context, c *client.Client) ([]admin.MemberInfo, string, error) {
+			members, err := add(admin.New(c), ctx, node, address)
+			return members, node + " is now a member of cluster " + c.Home().Name() +
+				", " + vote + ". " + startInstructions(c, node, address), err
+		}
+		return changeAndWait(cmd.Context(), conn, out, node, goal, *noWait, change)
+	}
+	return cmd
+}
+
+// startInstructions returns instructions for starting a new node.
+func startInstructions(c *client.Client, node, address string) string {
+	return fmt.Sprintf(`Start it on an empty data directory, without --members:
+  lockstepd serve --node %[1]s --cluster %[2]s --listen %[3]s --data DIR \
+    --tls-ca ca.pem --tls-certificate node.pem --tls-key node-key.pem --operators NAMES
+To issue its certificate, see "lockstepd certs node --help".`, node, c.Home().Name(), address)
+}
+
+func promoteMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "promote NODE",
+		Short: "Give a replica a vote",
+		Long: `Gives a replica a vote, once it is running and has caught up with the log. "lockstep members
+demote" takes the vote back.` + waitHelp,
+		Example:           `  lockstep members promote n4`,
+		Args:              cli.ExactArgs("NODE"),
+		ValidArgsFunction: completeMember(conn),
+	}
+	noWait := addNoWaitFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		change := func(ctx context.Context, c *client.Client) ([]admin.MemberInfo, string, error) {
+			members, err := admin.New(c).PromoteMember(ctx, args[0])
+			return members, args[0] + " gets a vote as soon as it has caught up.", err
+		}
+		return changeAndWait(cmd.Context(), conn, out, args[0], goalVoter, *noWait, change)
+	}
+	return cmd
+}
+
+func demoteMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	return changeCommand(conn, out, &cobra.Command{
+		Use:   "demote NODE",
+		Short: "Turn a voter into a replica",
+		Long: `Removes the vote of a node, which stays in the cluster as a replica. A leader transfers its
+leadership first. The cluster refuses this if it needs the vote.`,
+		Example: `  lockstep members demote n4`,
+	}, (*admin.Client).DemoteMember, "%s is a replica of cluster %s. It has no vote, and serves watches and stale reads.\n")
+}
+
+func removeMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	return changeCommand(conn, out, &cobra.Command{
+		Use:   "remove NODE",
+		Short: "Remove a node from the cluster",
+		Long: `Removes the node. A leader transfers its leadership first. The cluster refuses to remove a voter
+if the remaining voters that answer would not form a quorum.`,
+		Example: `  lockstep members remove n4`,
+	}, (*admin.Client).RemoveMember, "%s is no longer a member of cluster %s. Stop it if it is still running.\n")
+}
+
+// changeCommand completes a command that changes a member and then prints done, with the names of the
+// node and of the cluster.
+func changeCommand(
+	conn *cli.Connector, out cli.Output, cmd *cobra.Command,
+	change func(*admin.Client, context.Context, string) ([]admin.MemberInfo, error), done string,
+) *cobra.Command {
+	cmd.Args, cmd.ValidArgsFunction = cli.ExactArgs("NODE"), completeMember(conn)
+	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
+		members, err := admin.New(c).ListMembers(ctx)
+		if err != nil {
+			return changeError(err)
+		}
+		if _, found := memberOf(members, args[0]); !found { // it may have been misspelt
+			return &client.Error{
+				Op: cmd.Name() + " member " + args[0], Err: client.ErrInvalid, Reason: client.ReasonMembership,
+				Detail: "no such member: " + args[0] + "; to see the members, run `lockstep members`",
+			}
+		}
+		members, err = change(admin.New(c), ctx, args[0])
+		if err != nil {
+			return changeError(err)
+		}
+		err = render.Fprintf(out.Stdout, done, args[0], c.Home().Name())
+		if err != nil {
+			return err
+		}
+		return adviseOnVoters(out, members)
+	})
+	return cmd
+}
+
+func replaceMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "replace NODE [NEW ADDRESS]",
+		Short: "Replace a member's lost disk, or a lost member",
+		Long: `With one argument, lets a member return with an empty data directory after its disk was lost,
+wiped or restored from an old copy. The member has no vote until it has caught up with the log.
+Once the new disk has joined, the cluster refuses the old one. The cluster does not replace a
+member that is running on its known disk.
+
+With three arguments, node NEW at ADDRESS takes the place of NODE, which may be lost or still
+work. NEW first catches up without a vote. Then it takes over the vote, and the cluster removes
+NODE. So the cluster always tolerates as many failures as before. If NEW is already a replica, omit
+ADDRESS.` + waitHelp,
+		Example: `  lockstep members replace n3                       # it returns with a new disk
+  lockstep members replace n3 n6 10.0.0.6:7411      # n6 takes its place`,
+		Args:              cli.MinArgs(1, "NODE", "NEW", "ADDRESS"),
+		ValidArgsFunction: completeMember(conn),
+	}
+	noWait := addNoWaitFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 1 {
+			change := func(ctx context.Context, c *client.Client) ([]admin.MemberInfo, string, error) {
+				members, err := admin.New(c).ReplaceMember(ctx, args[0])
+				return members, args[0] + " may return with a new disk. " +
+					"If it is not running, start it on an empty data directory with its old configuration.", err
+			}
+			return changeAndWait(cmd.Context(), conn, out, args[0], goalRejoined, *noWait, change)
+		}
+		old, node, address := args[0], args[1], cli.OptionalArg(args, 2)
+		if len(args) == 3 {
+			if err := errors.Join(validate.NodeID(node), validate.Address(address)); err != nil {
+				return cli.Usagef("lockstep members replace: %w", err)
+			}
+		}
+		change := func(ctx context.Context, c *client.Client) ([]admin.MemberInfo, string, error) {
+			members, err := admin.New(c).ReplaceMemberBy(ctx, old, node, address)
+			next := fmt.Sprintf("%s takes the place of %s as soon as it has caught up.", node, old)
+			if m, _ := memberOf(members, node); !m.Connected {
+				next += " " + startInstructions(c, node, m.Address)
+			}
+			return members, next, err
+		}
+		return changeAndWait(cmd.Context(), conn, out, node, goalVoter, *noWait, change)
+	}
+	return cmd
+}
+
+func setAddressCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	force := false
+	cmd := &cobra.Command{
+		Use:   "set-address NODE ADDRESS",
+		Short: "Move a node to another address",
+		Long: `Tells the cluster that a node is at another address from now on. The node keeps its disk and its
+vote. Its other connections last until you stop it, so run this command first, and then move the
+node:
+
+  1. Stop the node.
+  2. Move its data directory and its certificates to the new machine. Never start a copy of a data
+     directory while the original is in use.
+  3. Set "listen" and "advertise" in its configuration to the new address, and start it there.
+
+Move one node at a time. Clients learn the new address from any other node. The cluster refuses the
+change if too few other voters answer at their addresses, for example because the last address was
+wrong. If these nodes are down on purpose, add --force.`,
+		Example:           `  lockstep members set-address n3 10.0.0.9:7411`,
+		Args:              cli.ExactArgs("NODE", "ADDRESS"),
+		ValidArgsFunction: completeMember(conn),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			node, address := args[0], args[1]
+			if err := validate.Address(address); err != nil {
+				return cli.Usagef("lockstep members set-address: %w", err)
+			}
+			return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				set := admin.New(c).SetMemberAddress
+				if force {
+					set = admin.New(c).ForceMemberAddress
+				}
+				if _, err := set(ctx, node, address); err != nil {
+					return changeError(err)
+				}
+				return render.Fprintf(out.Stdout,
+					`Cluster %s expects %s at %s now. Start it there with its data directory, and with this address as "advertise".
+Correct the endpoints in the configuration of clients, too. Running clients find it automatically.
+`, c.Home().Name(), node, address)
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&force, "force", false, "change the address even if too few other voters answer")
+	return cmd
+}
+
+func transferCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	return &cobra.Command{
+		Use:   "transfer [NODE]",
+		Short: "Transfer the leadership to another node",
+		Long: `Transfers the leadership to NODE, or to the most up-to-date voter besides the leader. The command
+returns when the new leader serves. Locks, waiting requests and sessions are not affected.`,
+		Example: `  lockstep members transfer       # before maintenance of the leader
+  lockstep members transfer n2`,
+		Args:              cli.MinArgs(0, "NODE"),
+		ValidArgsFunction: completeMember(conn),
+		RunE: conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
+			members, err := admin.New(c).TransferLeadership(ctx, cli.OptionalArg(args, 0))
+			if err != nil {
+				return changeError(err)
+			}
+			for _, m := range members {
+				if m.Leader {
+					err = render.Fprintf(out.Stdout, "%s leads cluster %s.\n", m.Node, c.Home().Name())
+				}
+			}
+			return err
+		}),
+	}
+}

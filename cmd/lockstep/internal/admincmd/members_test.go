@@ -1,0 +1,32 @@
+package admincmd
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+// The hint of a failed change replaces the general one for an unavailable service, but not the hint for a root cause.
+func TestFailedChangeOfMembers(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		cause error
+		code  int
+		hint  string
+	}{
+		{"no leader", nil, 69, "start a majority"},
+		{"unknown outcome", client.ErrOutcomeUnknown, 69, "safe to repeat"},
+		{"not permitted", client.ErrNotPermitted, 77, "lockstep config"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			var stderr strings.Builder
+			err := changeError(&client.Error{Op: "add member", Err: client.ErrUnavailable, Cause: c.cause})
+			assert.Equal(t, c.code, cli.Report(cli.Output{Stderr: &stderr}, err))
+			assert.Contains(t, stderr.String(), c.hint)
+		})
+	}
+}

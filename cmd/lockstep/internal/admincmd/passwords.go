@@ -1,0 +1,287 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/acledit"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/configfile"
+	"lockstep/internal/prose"
+	"lockstep/transport/password"
+)
+
+func passwordsCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "passwords",
+		SuggestFor: []string{"tokens", "keys", "users", "login"},
+		Short:      "List, issue, limit and revoke passwords for the HTTP API",
+		Long: `Lists the passwords of the cluster. Only operators may do that.
+
+A caller of the HTTP API may present a password instead of a certificate. It then acts as the
+password's principal, with the rights and quotas that "lockstep acl" gives to it. The cluster keeps
+only a hash, so a password cannot be shown again. Its ID is public: the 12 digits after "lockstep_".`,
+		Example: `  lockstep acl allow ci /builds acquire,value
+  lockstep passwords issue ci --expires 90d
+  lockstep passwords
+  lockstep passwords revoke 3f9a0c51d27e`,
+		Args: cmdline.NoSubcommand,
+	}
+	list := &cobra.Command{
+		Use: "list [PRINCIPAL]", Short: "List the passwords, or those of one principal",
+		Long:    `Lists the IDs and the limits of passwords. Those that have expired stay until you revoke them.`,
+		Example: `  lockstep passwords list ci -o json`, Args: cli.MinArgs(0, "PRINCIPAL"), ValidArgsFunction: completeAccess(conn, principals),
+	}
+	listPasswords(conn, out, cmd)
+	listPasswords(conn, out, list)
+	cmd.AddCommand(list, issuePasswordCommand(conn, out), limitPasswordCommand(conn, out), revokePasswordCommand(conn, out))
+	return cmd
+}
+
+func listPasswords(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
+	read := cli.AddReadFlags(conn, cmd)
+	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
+		now, err := accessAsOperator(ctx, c, "list passwords", read.Options()...)
+		if err != nil {
+			return err
+		}
+		now.Passwords = slices.DeleteFunc(now.Passwords, func(p admin.Password) bool { return len(args) > 0 && p.Principal != args[0] })
+		return render.WritePasswords(out.Stdout, *read.Format, render.NewPasswords(now, time.Now()))
+	})
+}
+
+func issuePasswordCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "issue PRINCIPAL [flags]",
+		SuggestFor: []string{"add", "create", "new"},
+		Short:      "Generate a password for a principal, and print it once",
+		Long: `Generates a password and prints it, alone, to standard output. It cannot be shown again.
+
+The caller sends it as a bearer credential, or by Basic authentication with the principal as user.
+A principal may have several passwords. To replace one, issue another, and revoke the old one when
+no caller uses it any more.
+
+With --file, the password comes from that file and is not printed. You can repeat that command: it
+then only replaces the limits. To generate such a file:
+  echo lockstep_$(openssl rand -hex 6)_$(openssl rand -hex 16) > FILE`,
+		Example: `  password=$(lockstep passwords issue ci --expires 90d --from 10.0.0.0/8 --note "build servers")
+  curl --cacert ca.pem --user "ci:$password" -d '{"path": "/builds/1"}' \
+    https://n1.example.com:7411/lockstep.v1.LeaseService/Acquire`,
+		Args: cli.ExactArgs("PRINCIPAL"), ValidArgsFunction: completeAccess(conn, principals),
+	}
+	format, limits := render.OutputFlag(cmd), addPasswordFlags(cmd)
+	note := cmd.Flags().String("note", "", "what the password is for, or who has it")
+	file := cmd.Flags().String("file", "", "take the password from this file instead of generating it")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		wanted, err := limits.parse(time.Now())
+		if err != nil {
+			return err
+		}
+		if cmd.Flags().Changed("file") {
+			return importPassword(conn, cmd, out, *format, *file, admin.Password{Principal: args[0], Note: *note, PasswordLimits: wanted})
+		}
+		ctx := cmd.Context()
+		return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
+			source, list := e.first(), lists[e.first()].ACL
+			operator := admin.New(e.clusters[source])
+			issuing, cancel := context.WithTimeout(ctx, conn.Timeout)
+			defer cancel()
+			text, p, err := operator.IssuePassword(issuing, args[0], *note, wanted)
+			if err != nil {
+				return err
+			}
+			copyPassword(ctx, e, source, p.ID)
+			result := render.NewPassword(p, list, time.Now())
+			result.Text = text
+			if cli.IsTerminal(out.Stderr) {
+				out.Notef("the password of %s has the ID %s. Save it now: it cannot be shown again.", prose.ShellQuote(p.Principal), p.ID)
+			}
+			adviseOnPassword(out, p, list)
+			return errors.Join(render.WritePassword(out.Stdout, *format, result), e.err())
+		})
+	}
+	return cmd
+}
+
+// importPassword gives all clusters the password in a file.
+func importPassword(conn *cli.Connector, cmd *cobra.Command, out cli.Output, format render.Format, file string, p admin.Password) error {
+	data, err := configfile.Read(file)
+	if err != nil {
+		return cli.Usagef("%s: --file: %v", cmd.CommandPath(), err)
+	}
+	text := strings.TrimSpace(string(data))
+	return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
+		source, list := e.first(), lists[e.first()].ACL
+		operator := admin.New(e.clusters[source])
+		ctx, cancel := context.WithTimeout(cmd.Context(), conn.Timeout)
+		defer cancel()
+		imported, err := operator.ImportPassword(ctx, text, p.Principal, p.Note, p.PasswordLimits)
+		if err != nil {
+			return err
+		}
+		copyPassword(cmd.Context(), e, source, imported.ID)
+		adviseOnPassword(out, imported, list)
+		return errors.Join(render.WritePassword(out.Stdout, format, render.NewPassword(imported, list, time.Now())), e.err())
+	})
+}
+
+// copyPassword gives the other clusters a password of the one with the index source.
+func copyPassword(ctx context.Context, e *everywhere, source int, id string) {
+	e.step(ctx, func(ctx context.Context, i int, c *client.Cluster) error {
+		if i == source {
+			return nil
+		}
+		return admin.New(c).CopyPassword(ctx, admin.New(e.clusters[source]), id)
+	})
+}
+
+// adviseOnPassword warns if a new password grants more or less than the operator may expect.
+func adviseOnPassword(out cli.Output, p admin.Password, list admin.ACL) {
+	who := prose.ShellQuote(p.Principal)
+	switch of := acledit.List(list).Of(p.Principal); {
+	case acledit.RevokesPassword(list, p):
+		out.Notef("this password does not work, because it was first issued before the date of a revocation of %s. "+
+			"Issue a new one after that date. To see it: lockstep acl", who)
+	case len(list.Rules) == 0:
+		out.Notef("the cluster has no rules, so this password gives access to every lock, and may have operator rights. " +
+			"See lockstep acl allow --help")
+	case !of.Some():
+		out.Notef("%s has no rights yet. To give some: lockstep acl allow %s PATH", who, who)
+	case of.Operator():
+		out.Notef("%s is an operator, so whoever knows this password can change rights and issue passwords.", who)
+	}
+}
+
+func limitPasswordCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "limit ID [flags]",
+		SuggestFor: []string{"extend", "expire", "set"},
+		Short:      "Change a password's expiry and allowed networks",
+		Long: `Replaces the limits that you name, and keeps the others. Nodes disconnect the callers that the new
+limits exclude. A password that has expired works again with a later --expires.
+
+What a caller may do, and how much, depends on its principal: see "lockstep acl allow" and
+"lockstep acl quota".`,
+		Example: `  lockstep passwords limit 3f9a0c51d27e --expires 1h
+  lockstep passwords limit 3f9a0c51d27e --from 10.1.0.0/16,192.0.2.7
+  lockstep passwords limit 3f9a0c51d27e --expires never --from anywhere`,
+		Args: cobra.MatchAll(cli.ExactArgs("ID"), passwordIDArg), ValidArgsFunction: completeAccess(conn, passwordIDs),
+	}
+	format, limits := render.OutputFlag(cmd), addPasswordFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		edit, err := limits.edit(time.Now())
+		if err != nil {
+			return err
+		}
+		id := passwordID(args[0])
+		return changePassword(conn, cmd, out, *format, id, func(ctx context.Context, a *admin.Client, list admin.ACL) (render.Password, error) {
+			p, err := a.LimitPassword(ctx, id, edit)
+			return render.NewPassword(p, list, time.Now()), err
+		})
+	}
+	return cmd
+}
+
+func revokePasswordCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "revoke ID",
+		SuggestFor: []string{"delete", "rm"},
+		Short:      "Revoke a password permanently",
+		Long: `Removes a password. Every node ends the watches and the open requests of its callers at once, and
+refuses new ones. Their locks stay until they expire; "lockstep release --force" frees them.
+
+To revoke a leaked password, you can give the whole password instead of its ID.
+"lockstep acl revoke PRINCIPAL" stops all passwords and certificates of a principal.`,
+		Example: `  lockstep passwords revoke 3f9a0c51d27e`,
+		Args:    cobra.MatchAll(cli.ExactArgs("ID"), passwordIDArg), ValidArgsFunction: completeAccess(conn, passwordIDs),
+	}
+	format := render.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		id := passwordID(args[0])
+		return changePassword(conn, cmd, out, *format, id, func(ctx context.Context, a *admin.Client, _ admin.ACL) (render.Password, error) {
+			p, err := a.RevokePassword(ctx, id)
+			return render.Password{Password: p, State: render.PasswordRevoked}, err
+		})
+	}
+	return cmd
+}
+
+// changePasswords calls change with the list of each cluster, if at least one has answered. The lists of the others are nil.
+func changePasswords(conn *cli.Connector, cmd *cobra.Command, change func(*everywhere, []*admin.Access) error) error {
+	conn.Label = cli.Label("passwords") // several people may share an operator's certificate
+	return changeEverywhere(cmd.Context(), conn, func(e *everywhere) error {
+		lists := make([]*admin.Access, len(e.clusters))
+		e.step(cmd.Context(), func(ctx context.Context, i int, c *client.Cluster) (err error) {
+			lists[i], err = accessAsOperator(ctx, c, cmd.Name()+" password")
+			return err
+		})
+		if e.first() < 0 {
+			return e.err()
+		}
+		return change(e, lists)
+	})
+}
+
+// changePassword changes a password in all clusters that have it, and prints it.
+func changePassword(
+	conn *cli.Connector, cmd *cobra.Command, out cli.Output, format render.Format, id string,
+	change func(context.Context, *admin.Client, admin.ACL) (render.Password, error),
+) error {
+	has := func(list *admin.Access) bool {
+		return list != nil && slices.ContainsFunc(list.Passwords, func(p admin.Password) bool { return p.ID == id })
+	}
+	return changePasswords(conn, cmd, func(e *everywhere, lists []*admin.Access) error {
+		results := make([]render.Password, len(lists))
+		e.step(cmd.Context(), func(ctx context.Context, i int, c *client.Cluster) (err error) {
+			if has(lists[i]) || !slices.ContainsFunc(lists, has) { // if none has it, the clusters say so
+				results[i], err = change(ctx, admin.New(c), lists[i].ACL)
+			}
+			return err
+		})
+		for i, list := range lists {
+			if has(list) && e.errs[i] == nil {
+				return errors.Join(render.WritePassword(out.Stdout, format, results[i]), e.err())
+			}
+		}
+		return errors.Join(e.errs...)
+	})
+}
+
+// printAffectedPasswords names the passwords that a new list revokes with the certificates of their principals, or accepts again.
+func printAffectedPasswords(out cli.Output, now *admin.Access, next admin.ACL) {
+	for _, p := range now.Passwords {
+		which := fmt.Sprintf("the password %s of %s", p.ID, prose.Escape(p.Principal))
+		switch before, after := acledit.RevokesPassword(now.ACL, p), acledit.RevokesPassword(next, p); {
+		case after && !before:
+			out.Notef("this change also revokes %s.", which)
+		case before && !after:
+			out.Notef("this change also accepts %s again.", which)
+		}
+	}
+}
+
+// passwordID extracts the ID if arg is a complete password, and otherwise returns arg.
+func passwordID(arg string) string {
+	if id, whole := password.ID(arg); whole {
+		return id
+	}
+	return arg
+}
+
+// passwordIDArg validates the ID argument. The error does not repeat it, because it may be most of a password.
+func passwordIDArg(cmd *cobra.Command, args []string) error {
+	if !password.IsID(passwordID(args[0])) {
+		return cli.Usagef("%s: the ID of a password has 12 hexadecimal digits; to see them: lockstep passwords", cmd.CommandPath())
+	}
+	return nil
+}

@@ -1,0 +1,89 @@
+package admincmd
+
+import (
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+// passwordFlags are the limits of a password on a command line.
+type passwordFlags struct {
+	cmd     *cobra.Command
+	expires string
+	from    []string
+}
+
+func addPasswordFlags(cmd *cobra.Command) *passwordFlags {
+	f := &passwordFlags{cmd: cmd}
+	cmd.Flags().StringVar(&f.expires, "expires", "", "`when` the password expires: such as 90d, 2030-01-31 (UTC), or never")
+	cmd.Flags().StringSliceVar(&f.from, "from", nil, "`networks` from which it may be used: such as 10.0.0.0/8,192.0.2.7, or anywhere")
+	_ = cmd.RegisterFlagCompletionFunc("expires", cli.OneOf("1d", "30d", "90d", "never"))
+	_ = cmd.RegisterFlagCompletionFunc("from", cli.OneOf("anywhere"))
+	return f
+}
+
+// parse returns the limits. It refuses an empty value, because a variable that is not set must not lift a limit.
+func (f *passwordFlags) parse(now time.Time) (limits admin.PasswordLimits, err error) {
+	if f.cmd.Flags().Changed("expires") && f.expires != "never" {
+		limits.Expires = parseExpiry(f.expires, now)
+		if !limits.Expires.After(now) {
+			return limits, cli.Usagef("%s: --expires %s: want a time in the future, such as 90d, 2030-01-31 or 2030-01-31T12:00:00Z, or never",
+				f.cmd.CommandPath(), f.expires)
+		}
+	}
+	if from := strings.Join(f.from, ","); f.cmd.Flags().Changed("from") && from != "anywhere" {
+		for text := range strings.SplitSeq(from, ",") {
+			network := parseNetwork(strings.TrimSpace(text))
+			if !network.IsValid() {
+				return limits, cli.Usagef("%s: --from %s: want networks or addresses such as 10.0.0.0/8,192.0.2.7, or only anywhere",
+					f.cmd.CommandPath(), text)
+			}
+			limits.Networks = append(limits.Networks, network)
+		}
+	}
+	return limits, nil
+}
+
+// edit returns a function that replaces the limits which the command line names.
+func (f *passwordFlags) edit(now time.Time) (func(*admin.PasswordLimits), error) {
+	expires, from := f.cmd.Flags().Changed("expires"), f.cmd.Flags().Changed("from")
+	if !expires && !from {
+		return nil, cli.Usagef("%s: specify a limit: --expires, --from, or both", f.cmd.CommandPath())
+	}
+	wanted, err := f.parse(now)
+	return func(l *admin.PasswordLimits) {
+		if expires {
+			l.Expires = wanted.Expires
+		}
+		if from {
+			l.Networks = wanted.Networks
+		}
+	}, err
+}
+
+// parseExpiry parses a duration from now, a date or a time. It returns the zero time for invalid input.
+func parseExpiry(text string, now time.Time) time.Time {
+	if d, err := cmdline.ParseDuration(text); err == nil {
+		return now.Add(d)
+	}
+	if day, err := time.Parse(time.DateOnly, text); err == nil {
+		return day
+	}
+	at, _ := time.Parse(time.RFC3339, text)
+	return at
+}
+
+// parseNetwork parses a network or one address. It returns an invalid network for invalid input.
+func parseNetwork(text string) netip.Prefix {
+	if ip, err := netip.ParseAddr(text); err == nil {
+		return netip.PrefixFrom(ip.Unmap(), ip.Unmap().BitLen())
+	}
+	network, _ := netip.ParsePrefix(text)
+	return network
+}

@@ -1,0 +1,227 @@
+package admincmd
+
+import (
+	"archive/zip"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/configfile"
+	"lockstep/internal/prose"
+)
+
+// maxNodeReport exceeds the size of any report that a node sends.
+const maxNodeReport = 64 << 20
+
+// savedReport is the result of the command.
+type savedReport struct {
+	File  string       `json:"file"`
+	Bytes int64        `json:"bytes"`
+	Nodes []nodeReport `json:"nodes"`
+}
+
+// nodeReport has the files of one node, or says why they are missing.
+type nodeReport struct {
+	Node    string `json:"node"`
+	Problem string `json:"problem,omitempty"`
+	files   []*zip.File
+	err     error
+}
+
+func (n nodeReport) reached() bool { return n.err == nil || errors.Is(n.err, client.ErrNotPermitted) }
+
+func reportCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "report [FILE | DIRECTORY | -]",
+		SuggestFor: []string{"debug", "bug", "diagnose", "support"},
+		Short:      "Save the recent events and the state of all nodes in one file, for a bug report",
+		Long: `Writes a ZIP file with a folder for each node: its last events, log, metrics, configuration, locks
+and sessions. Only operators may do this. It works without a quorum, and skips unreachable nodes.
+
+The file has no passwords, keys, secrets or values. It does have the paths of locks, and the
+addresses and labels of clients, which may name CI jobs: look at it before you publish it.
+
+Without FILE, it is named after the time. "-" writes to standard output.
+
+Exit codes: 0 at least one node has sent its report, 69 none has, 77 you are not an operator.`,
+		Example: `  lockstep report
+  lockstep report /tmp/stuck-deploy.zip
+  ssh ops1 lockstep report - > report.zip`,
+		Args: cli.MinArgs(0, "FILE"),
+	}
+	format := render.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		file, err := reportFile(cmp.Or(cli.OptionalArg(args, 0), "."), out)
+		if err != nil {
+			return err
+		}
+		nodes, err := fetchReports(cmd.Context(), conn, out)
+		if err != nil {
+			return err
+		}
+		archive, err := joinReports(nodes)
+		if err != nil {
+			return err
+		}
+		if file == "-" {
+			_, err := out.Stdout.Write(archive)
+			return err
+		}
+		if err := configfile.Write(file, archive, 0o600); err != nil {
+			return fmt.Errorf("cannot write %s: %w", file, err)
+		}
+		saved := savedReport{file, int64(len(archive)), nodes}
+		if *format != render.Table {
+			return render.Document(out.Stdout, *format, saved)
+		}
+		return render.Fprintf(out.Stdout, "Saved %s (%s).\nIt has no secrets or values, but it names locks, clients and hosts.\n",
+			file, prose.Size(saved.Bytes))
+	}
+	return cmd
+}
+
+// reportFile returns the name of a new file for the command's argument, or "-".
+func reportFile(to string, out cli.Output) (string, error) {
+	if to == "-" {
+		if cli.IsTerminal(out.Stdout) {
+			return "", cli.Usagef("lockstep report: standard output is a terminal: redirect it, or name a file")
+		}
+		return to, nil
+	}
+	if info, err := os.Stat(to); err == nil && info.IsDir() {
+		to = filepath.Join(to, "lockstep-report-"+time.Now().UTC().Format("20060102T150405Z")+".zip")
+	}
+	if _, err := os.Lstat(to); err == nil {
+		return "", cli.Usagef("lockstep report: %s exists: choose another name", to)
+	}
+	if _, err := os.Stat(filepath.Dir(to)); errors.Is(err, fs.ErrNotExist) {
+		return "", cli.Usagef("lockstep report: the directory %s does not exist: create it, or choose another", filepath.Dir(to))
+	}
+	return to, nil
+}
+
+// fetchReports fails only if no node has sent its report.
+func fetchReports(ctx context.Context, conn *cli.Connector, out cli.Output) ([]nodeReport, error) {
+	c, err := conn.Open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	nodes := askMembers(ctx, c)
+	if !slices.ContainsFunc(nodes, nodeReport.reached) {
+		nodes = askEndpoints(ctx, c, conn.Locate().Endpoints, nodes)
+	}
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	none := !slices.ContainsFunc(nodes, func(n nodeReport) bool { return n.err == nil })
+	for i, n := range nodes {
+		if none && errors.Is(n.err, client.ErrNotPermitted) {
+			return nil, n.err
+		}
+		if n.err != nil {
+			nodes[i].Problem = cli.Message(n.err)
+			out.Notef("no report from %s: %s", n.Node, nodes[i].Problem)
+		}
+	}
+	if none {
+		return nil, &cli.Error{
+			Text: "no node has sent a report", Code: cli.ExitUnavailable, Hint: "collect each node's log and metrics instead",
+		}
+	}
+	return nodes, nil
+}
+
+func askMembers(ctx context.Context, c *client.Client) []nodeReport {
+	members := c.Home().Members()
+	nodes := make([]nodeReport, len(members))
+	var fetching sync.WaitGroup
+	for i, m := range members {
+		fetching.Go(func() {
+			files, err := fetchReport(ctx, c, m.Address)
+			nodes[i] = nodeReport{Node: m.Node, files: files, err: err}
+		})
+	}
+	fetching.Wait()
+	return nodes
+}
+
+// askEndpoints appends the answers at the configured endpoints, which may be tunnels or load balancers.
+func askEndpoints(ctx context.Context, c *client.Client, endpoints []string, nodes []nodeReport) []nodeReport {
+	for _, endpoint := range endpoints {
+		if slices.ContainsFunc(c.Home().Members(), func(m client.Member) bool { return m.Address == endpoint }) {
+			continue
+		}
+		files, err := fetchReport(ctx, c, endpoint)
+		nodes = append(nodes, nodeReport{Node: "at-" + strings.ReplaceAll(endpoint, ":", "-"), files: files, err: err})
+	}
+	return nodes
+}
+
+func fetchReport(ctx context.Context, c *client.Client, address string) ([]*zip.File, error) {
+	var report reportBuffer
+	if err := admin.New(c).Report(ctx, address, &report); err != nil {
+		return nil, err
+	}
+	archive, err := zip.NewReader(bytes.NewReader(report), int64(len(report)))
+	if err != nil {
+		return nil, fmt.Errorf("its answer is not a report: %w", err)
+	}
+	return archive.File, nil
+}
+
+// reportBuffer holds up to maxNodeReport bytes.
+type reportBuffer []byte
+
+func (b *reportBuffer) Write(p []byte) (int, error) {
+	if len(*b)+len(p) > maxNodeReport {
+		return 0, errors.New("its answer is too large for a report")
+	}
+	*b = append(*b, p...)
+	return len(p), nil
+}
+
+// joinReports returns a ZIP file with a folder for each node that has answered, and a list of the others.
+func joinReports(nodes []nodeReport) ([]byte, error) {
+	var joined bytes.Buffer
+	var missing strings.Builder
+	archive := zip.NewWriter(&joined)
+	for _, n := range nodes {
+		if n.err != nil {
+			fmt.Fprintf(&missing, "%s: %s\n", n.Node, n.Problem)
+		}
+		for _, f := range n.files {
+			f.Name = n.Node + "/" + f.Name
+			if !fs.ValidPath(f.Name) || strings.Contains(f.Name, `\`) {
+				return nil, fmt.Errorf("%s has sent a file with the unsafe name %q", n.Node, f.Name)
+			}
+			if err := archive.Copy(f); err != nil {
+				return nil, fmt.Errorf("the report of %s is damaged: %w", n.Node, err)
+			}
+		}
+	}
+	if missing.Len() > 0 {
+		f, err := archive.CreateHeader(&zip.FileHeader{Name: "missing.txt", Modified: time.Now()})
+		if err != nil {
+			return nil, err
+		}
+		fmt.Fprint(f, missing.String())
+	}
+	err := archive.Close()
+	return joined.Bytes(), err
+}

@@ -1,0 +1,117 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/admin/federation"
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+func routesCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "routes [PREFIX]",
+		SuggestFor: []string{"federation", "shards", "clusters", "move"},
+		Short:      "Divide the paths among several clusters",
+		Long: `Shows which cluster serves which paths, or those at and below PREFIX. One cluster is nearly
+always enough: docs/scaling.md says when it is not, and has all steps.
+
+A federation is several clusters that divide the paths. Each range belongs to one of them. A range
+is a namespace such as /orders, some slots of a spread namespace, or / for all other paths. Clients
+need the address of one cluster, and find the others.
+
+The command also names ranges that are moving or have no owner, clusters that do not answer or
+are not confirmed, and differences in their rights, passwords and rules.
+
+Only operators can change routes. You can interrupt each of these commands, and repeat it.
+
+Exit codes: 0 success; 69 a cluster does not answer or is not confirmed, or a range has no owner;
+75 the change is refused, or locks are in the way.`,
+		Example: `  lockstep routes init shop
+  lockstep routes add 10.0.1.1:7411
+  lockstep routes move /orders --to b --dry-run
+  lockstep routes /orders/42        # which cluster has this lock?`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if strings.HasPrefix(cli.OptionalArg(args, 0), "/") {
+				return cli.PrefixArg(cmd, args)
+			}
+			return cmdline.NoSubcommand(cmd, args)
+		},
+	}
+	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
+		table, _, err := admin.New(r.client).Routes(ctx)
+		switch {
+		case err != nil:
+			return err
+		case table != nil:
+			return r.show(ctx, cli.Prefix(args))
+		case r.format != render.Table:
+			return render.WriteRoutes(out.Stdout, r.format, render.NewRoutes(new(federation.Status), "/", cli.Message))
+		}
+		out.Notef("cluster %s serves all paths alone; docs/scaling.md says when and how to divide them", r.client.Home().Name())
+		return nil
+	})
+	cmd.AddCommand(initRoutesCommand(conn, out), addClusterCommand(conn, out), spreadCommand(conn, out), moveCommand(conn, out),
+		balanceCommand(conn, out), syncCommand(conn, out), removeClusterCommand(conn, out))
+	return cmd
+}
+
+// routesRun is one run of "lockstep routes" or of a command below it.
+type routesRun struct {
+	client   *client.Client
+	operator *federation.Operator
+	out      cli.Output
+	format   render.Format
+}
+
+// runRoutes lets cmd connect and call run. --timeout bounds each request, and not the whole command.
+func runRoutes(conn *cli.Connector, out cli.Output, cmd *cobra.Command, run func(context.Context, *routesRun, []string) error) {
+	format := render.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		conn.Label = cli.Label("routes") // several people may share an operator's certificate
+		c, err := conn.Open(cmd.Context())
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		r := &routesRun{client: c, operator: federation.New(c), out: out, format: *format}
+		defer r.operator.Close()
+		return run(cmd.Context(), r, args)
+	}
+}
+
+// show prints the routes at and below a prefix.
+func (r *routesRun) show(ctx context.Context, prefix string) error {
+	v, err := describeRoutes(ctx, r.operator, prefix)
+	if err == nil {
+		err = render.WriteRoutes(r.out.Stdout, r.format, v)
+	}
+	if err == nil && v.Critical() {
+		return cli.ExitError(cli.ExitUnavailable)
+	}
+	return err
+}
+
+func describeRoutes(ctx context.Context, o *federation.Operator, prefix string) (render.Routes, error) {
+	s, err := o.Status(ctx)
+	if err == nil && len(s.Unserved()) > 0 && cli.Sleep(ctx, cli.PollInterval) { // each move has such a moment
+		s, err = o.Status(ctx)
+	}
+	if err != nil {
+		return render.Routes{}, err
+	}
+	v := render.NewRoutes(s, prefix, cli.Message)
+	differences, err := s.Differences(ctx)
+	v.AddDifferences(differences)
+	if err != nil && !errors.Is(err, client.ReasonForbidden) {
+		v.Findings = append(v.Findings, admin.Finding{What: "Not all rights were compared: " + cli.Message(err) + ".", Remedy: "Try again."})
+	}
+	return v, nil
+}

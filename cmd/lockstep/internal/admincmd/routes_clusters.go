@@ -1,0 +1,183 @@
+package admincmd
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client/admin"
+	"lockstep/client/admin/federation"
+	"lockstep/cmd/internal/acledit"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/internal/validate"
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+// errMaybeNotFirst is returned by init for a cluster whose federation may exist already.
+var errMaybeNotFirst error = &cli.Error{
+	Text: "this cluster was started with the option federation, and may be a further one, or one that has lost its data. " +
+		"After init, it would grant the same locks as the others. Nothing was changed",
+	Code: cli.ExitNotAcquired,
+	Hint: "if the federation has another cluster, even a stopped one, run `lockstep routes add ADDRESS` at that one; otherwise add --first",
+}
+
+func initRoutesCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "init NAME",
+		Short: "Make this cluster the first one of a federation",
+		Long: `Makes the cluster the first one of the federation NAME. It keeps all paths, and its clients
+notice nothing. Afterwards, set the option "federation: NAME" on its nodes, and restart them one
+by one.
+
+Run this once, for one cluster. All others join with "lockstep routes add", and so does one that
+has lost its data. A cluster whose nodes have the option already cannot know whether it is the
+first, so it needs --first. If that is wrong, two clusters grant the same locks.`,
+		Example: `  lockstep routes init shop`,
+		Args: cobra.MatchAll(cli.ExactArgs("NAME"), func(cmd *cobra.Command, args []string) error {
+			return usageOf(cmd, validate.FederationName(args[0]))
+		}),
+	}
+	first := cmd.Flags().Bool("first", false, "confirm that no other cluster of this federation has ever served a path")
+	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
+		table, _, err := admin.New(r.client).Routes(ctx)
+		if err != nil {
+			return err
+		}
+		if table != nil && len(table.Routes) == 0 && !*first {
+			return errMaybeNotFirst
+		}
+		if err := r.operator.Init(ctx, args[0]); err != nil {
+			return err
+		}
+		if table == nil {
+			defer out.Notef("next, set `federation: %s` on all nodes of %s, and restart them one by one", args[0], r.client.Home().Name())
+		}
+		return r.show(ctx, "/")
+	})
+	return cmd
+}
+
+// usageOf turns what is wrong with an argument into a usage error. err may be nil.
+func usageOf(cmd *cobra.Command, err error) error {
+	if err != nil {
+		return cli.Usagef("%s: %w", cmd.CommandPath(), err)
+	}
+	return nil
+}
+
+func addSyncFlags(cmd *cobra.Command, out cli.Output) *federation.SyncOptions {
+	opts := &federation.SyncOptions{Copied: func(d federation.Difference) {
+		out.Notef("copied from %s to %s: %s", d.From, d.Cluster, strings.Join(d.In, ", "))
+	}}
+	cmd.Flags().StringSliceVar(&opts.Clusters, "clusters", nil, "if all clusters were restored: the `names` of all, separated by commas")
+	return opts
+}
+
+func addClusterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "add ADDRESS",
+		Short: "Add a cluster to the federation",
+		Long: `Adds the cluster that has a node at ADDRESS. Run this at a cluster that belongs to the federation.
+All clusters must answer.
+
+The new cluster must be empty, and its nodes need the option "federation". Its name and those of
+its nodes must differ from all others, and its certificates must come from the same authority. It
+gets the rights, passwords and rules of the others, and owns nothing until you move ranges to it.
+
+A cluster with the name of a lost one gets the ranges of that one. It does not know who holds
+their locks, so first wait until all old holders have stopped.`,
+		Example: `  lockstep routes add 10.0.1.1:7411`,
+		Args: cobra.MatchAll(cli.ExactArgs("ADDRESS"), func(cmd *cobra.Command, args []string) error {
+			return usageOf(cmd, validate.Address(args[0]))
+		}),
+	}
+	opts := addSyncFlags(cmd, out)
+	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
+		if _, err := r.operator.Add(ctx, args, *opts); err != nil {
+			return err
+		}
+		return r.show(ctx, "/")
+	})
+	return cmd
+}
+
+func syncCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "sync",
+		SuggestFor: []string{"confirm", "repair"},
+		Short:      "Finish interrupted moves, and confirm restored clusters",
+		Long: `Gives all clusters the same routes, and the current addresses of all nodes. Run it after a move
+was killed, after a restore or a recovery, and after the members of a cluster have changed. A
+restored cluster is confirmed only if all clusters answer.
+
+With --from, all clusters first get the rights, quotas, revoked certificates, passwords and rules
+of that one, and lose their own. To compare them first: lockstep acl --cluster NAME.
+
+If all clusters were restored, their backups may not know of one that was added later. Then list
+all with --clusters. If you leave one out, two clusters may grant the same locks.`,
+		Example: `  lockstep routes sync
+  lockstep routes sync --from a`,
+		Args: cli.ExactArgs(),
+	}
+	opts := addSyncFlags(cmd, out)
+	cmd.Flags().StringVar(&opts.From, "from", "", "copy the rights, passwords and rules of this `cluster` to all others")
+	yes := cmd.Flags().Bool("yes", false, "with --from: copy even if that accepts revoked certificates again")
+	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, _ []string) error {
+		if err := r.checkSync(ctx, opts.From, *yes); err != nil {
+			return err
+		}
+		if err := r.operator.Sync(ctx, *opts); err != nil {
+			return err
+		}
+		return r.show(ctx, "/")
+	})
+	return cmd
+}
+
+// checkSync refuses what an operator may not expect of a command that alerts and errors recommend.
+func (r *routesRun) checkSync(ctx context.Context, from string, yes bool) error {
+	s, err := r.operator.Status(ctx)
+	if err != nil {
+		return err
+	}
+	answering := slices.DeleteFunc(s.Clusters, func(m federation.Member) bool { return m.Err != nil })
+	for _, m := range answering {
+		if len(m.Table.Routes) == 0 && len(s.Routes.OwnedBy(m.Name)) > 0 {
+			return &cli.Error{
+				Text: "cluster " + m.Name + " has lost its data, and does not know who holds the locks of its ranges, so nothing was changed",
+				Code: cli.ExitNotAcquired,
+				Hint: "restore it; or wait until all its old holders have stopped, and then run: lockstep routes add " +
+					cli.OptionalArg(m.Addresses, 0),
+			}
+		}
+	}
+	source := slices.IndexFunc(answering, func(m federation.Member) bool { return m.Name == from })
+	if source < 0 || yes {
+		return nil
+	}
+	return checkReadmissions(ctx, answering, source)
+}
+
+// checkReadmissions refuses a copy of rights that would end a revocation.
+func checkReadmissions(ctx context.Context, all []federation.Member, source int) error {
+	lists := make([]admin.ACL, len(all))
+	for i, m := range all {
+		now, err := accessAsOperator(ctx, m.Client, "copy rights")
+		if err != nil {
+			return &federation.ClusterError{Cluster: m.Name, Err: err}
+		}
+		lists[i] = now.ACL
+	}
+	for i, m := range all {
+		if ended := acledit.Readmitted(lists[i], lists[source]); len(ended) > 0 {
+			return &cli.Error{
+				Text: render.Certificates(ended[0]) + " would be accepted again in cluster " + m.Name + ", so nothing was changed",
+				Code: cli.ExitNotAcquired,
+				Hint: "copy from that cluster, or repeat the revocation with lockstep acl revoke; otherwise add --yes",
+			}
+		}
+	}
+	return nil
+}

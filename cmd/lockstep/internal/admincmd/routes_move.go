@@ -1,0 +1,220 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/api/routes"
+	"lockstep/client/admin/federation"
+	"lockstep/client/inspect"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/prose"
+)
+
+const moveHelp = `
+
+A held lock never moves. New requests for the range wait, while holders finish and queues are
+served. Then the values are copied, and the new cluster takes over, with higher fencing tokens.
+Slots move 16 at a time.
+
+If the range is still in use after --pause, it stays where it is, and the command names the locks
+and exits with 75. --revoke asks holders to release, as "lockstep release --force" does. That stops
+their commands, and an election changes its leader. You must release persistent locks, and leases
+without an end, yourself.
+
+Ctrl-C ends the pause at once, and keeps what has moved. If the command is killed, repeat it, or
+run "lockstep routes sync". Afterwards, back up the clusters that have got ranges.`
+
+func moveCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var to string
+	var moved routes.Range
+	cmd := &cobra.Command{
+		Use:   "move NAMESPACE --to CLUSTER",
+		Short: "Move a namespace, or some of its slots, to another cluster",
+		Long:  `Gives a namespace to a cluster. / stands for all namespaces without a route of their own.` + moveHelp,
+		Example: `  lockstep routes move /orders --to b --dry-run     # who holds locks, and what callers will see
+  lockstep routes move /orders --to b
+  lockstep routes move /elections --to b --revoke --pause 15s
+  lockstep routes move /orders --slots 0-63 --to c`,
+		Args: cobra.MatchAll(cli.ExactArgs("NAMESPACE"), namespaceArg(0), func(*cobra.Command, []string) error {
+			if to == "" {
+				return cli.Usagef("lockstep routes move: --to is missing: name a cluster that `lockstep routes` lists")
+			}
+			return nil
+		}),
+	}
+	cmd.Flags().StringVar(&to, "to", "", "`cluster` that gets the range")
+	cmd.Flags().Func("slots", "of a spread namespace, move only these `slots`, such as 7 or 0-63", func(text string) (err error) {
+		moved, err = parseSlots(text)
+		return err
+	})
+	opts := addMoveFlags(cmd)
+	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
+		moved.Prefix = args[0]
+		return r.move(ctx, opts, func() error { return r.operator.Move(ctx, moved, to, *opts) })
+	})
+	return cmd
+}
+
+// parseSlots returns a range without a prefix.
+func parseSlots(text string) (routes.Range, error) {
+	from, to, several := strings.Cut(text, "-")
+	if !several {
+		to = from
+	}
+	first, errFirst := strconv.ParseUint(from, 10, 32)
+	last, errLast := strconv.ParseUint(to, 10, 32)
+	if errFirst != nil || errLast != nil || first > last || last >= routes.Slots {
+		return routes.Range{}, fmt.Errorf("want a slot from 0 to %d, or the first and the last, such as 0-63", routes.Slots-1)
+	}
+	return routes.Range{First: uint32(first), Slots: uint32(last - first + 1)}, nil
+}
+
+func balanceCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "balance [NAMESPACE]",
+		SuggestFor: []string{"rebalance"},
+		Short:      "Give each cluster the same number of slots",
+		Long: `Moves as few slots as it takes to give each cluster an equal share of a spread namespace, or of
+each of them. It counts slots, and not their load. Other namespaces stay where they are.` + moveHelp,
+		Example: `  lockstep routes balance --dry-run
+  lockstep routes balance /orders`,
+		Args: cobra.MatchAll(cli.MinArgs(0, "NAMESPACE"), namespaceArg(routes.Slots)),
+	}
+	opts := addMoveFlags(cmd)
+	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
+		return r.move(ctx, opts, func() error { return r.operator.Balance(ctx, cli.OptionalArg(args, 0), *opts) })
+	})
+	return cmd
+}
+
+func removeClusterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "remove CLUSTER",
+		Short: "Move all ranges away from a cluster, and remove it",
+		Long: `Divides the slots of a cluster among the others, moves its namespaces to one of them, and removes
+it. All clusters must answer. From the start, the cluster takes no more ranges. To keep it after
+all, finish the removal, and add it again.` + moveHelp,
+		Example: `  lockstep routes remove c --dry-run
+  lockstep routes remove c --to b`,
+		Args: cli.ExactArgs("CLUSTER"),
+	}
+	to := cmd.Flags().String("to", "", "`cluster` that gets the whole namespaces (default: the first by name)")
+	opts := addMoveFlags(cmd)
+	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
+		err := r.move(ctx, opts, func() error { return r.operator.Remove(ctx, args[0], *to, *opts) })
+		if err == nil && !opts.DryRun {
+			out.Notef("cluster %s is removed; stop its nodes when no client is configured with their addresses any more", args[0])
+		}
+		return err
+	})
+	return cmd
+}
+
+func addMoveFlags(cmd *cobra.Command) *federation.MoveOptions {
+	opts, flags := new(federation.MoveOptions), cmd.Flags()
+	flags.BoolVar(&opts.DryRun, "dry-run", false, "check the clusters, show who holds locks and what callers will see, and change nothing")
+	flags.DurationVar(&opts.Pause, "pause", federation.DefaultPause, "how long to wait for the holders of a range; new requests wait, too")
+	flags.BoolVar(&opts.Revoke, "revoke", false, "ask the holders to release their locks")
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if opts.Pause <= 0 {
+			return cli.Usagef("%s: --pause %v is not positive: want a time such as 5s", cmd.CommandPath(), opts.Pause)
+		}
+		return nil
+	}
+	return opts
+}
+
+// move calls run, which moves ranges with opts, and reports its progress and its result.
+func (r *routesRun) move(ctx context.Context, opts *federation.MoveOptions, run func() error) error {
+	p := &moveProgress{routesRun: r, result: render.Moves{DryRun: opts.DryRun}}
+	opts.Progress = p.note
+	err := run()
+	if busy, is := errors.AsType[*federation.BusyError](err); is {
+		p.result.Busy = &render.MoveStep{Step: busy.Step}
+		r.findHolders(ctx, p.result.Busy)
+		err = &cli.Error{Text: cli.Message(err), Code: cli.ExitNotAcquired, Hint: "see --pause and --revoke, and lockstep release --force"}
+	}
+	var targets []string
+	for i := range p.result.Steps {
+		r.findHolders(ctx, &p.result.Steps[i])
+		targets = append(targets, p.result.Steps[i].To)
+	}
+	slices.Sort(targets)
+	written := render.WriteMoves(r.out.Stdout, r.format, p.result)
+	switch {
+	case len(targets) == 0 && err == nil:
+		r.out.Notef("there is nothing to move")
+	case len(targets) > 0 && !opts.DryRun:
+		for _, name := range slices.Compact(targets) {
+			r.out.Notef("older backups lack what has moved, so take one now: lockstep backup save DIRECTORY --cluster %s", name)
+		}
+	}
+	if err != nil && ctx.Err() != nil { // after a signal, nobody else prints the error
+		r.out.Notef("interrupted after %s (%s); repeat the command to go on", prose.Count(len(p.result.Steps), "step"), cli.Message(err))
+	}
+	return errors.Join(err, written)
+}
+
+// findHolders adds the sessions that hold the locks of a step. If that fails, they appear with their numbers.
+func (r *routesRun) findHolders(ctx context.Context, step *render.MoveStep) {
+	if len(step.State.Locks) == 0 {
+		return
+	}
+	s, err := r.operator.Status(ctx)
+	if err != nil {
+		return
+	}
+	for _, m := range s.Clusters {
+		if m.Name == step.From && m.Err == nil {
+			step.Sessions, _ = inspect.New(m.Client).FindSessions(ctx, render.Involved(step.State.Locks, nil))
+		}
+	}
+}
+
+// moveProgress prints the progress of moves, and collects their steps.
+type moveProgress struct {
+	*routesRun
+	result render.Moves
+	// next is the earliest time for another message about the current step.
+	next time.Time
+}
+
+func (p *moveProgress) note(s federation.Step) {
+	switch s.Phase {
+	case federation.PhaseChecked:
+		p.next = time.Now().Add(time.Second / 2)
+		if p.result.DryRun {
+			p.result.Steps = append(p.result.Steps, render.MoveStep{Step: s})
+		}
+	case federation.PhaseDraining:
+		if len(s.State.Locks) > 0 {
+			p.sometimes("%s: waiting for %s in use, such as %s", s.Range.String(), prose.Count(s.State.Busy, "lock"), s.State.Locks[0].Path)
+		}
+	case federation.PhaseCopying:
+		p.sometimes("%s: copied %d of %d values", s.Range.String(), s.Copied, s.State.Values)
+	case federation.PhaseCopied, federation.PhaseGiven: // a blocked terminal must not leave the range without an owner
+	case federation.PhaseMoved:
+		p.result.Steps = append(p.result.Steps, render.MoveStep{Step: s})
+		if p.format == render.Table {
+			_ = render.WriteMoved(p.out.Stdout, s) // the next move does not depend on it
+		}
+	case federation.PhaseUnsettled:
+		p.out.Notef("not all clusters know the routes, so run `lockstep routes sync` later: %s", render.Lines(cli.Message(s.Err)))
+	}
+}
+
+func (p *moveProgress) sometimes(format string, args ...any) {
+	if now := time.Now(); now.After(p.next) {
+		p.next = now.Add(2 * time.Second)
+		p.out.Notef(format, args...)
+	}
+}

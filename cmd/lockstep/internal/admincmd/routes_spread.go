@@ -1,0 +1,95 @@
+package admincmd
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/api/routes"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/prose"
+)
+
+// spreadSample bounds the locks that spread looks at.
+const spreadSample = 10_000
+
+const spreadEffects = `Spreading %[1]s cannot be undone. From then on, these are refused:
+  - a lock or a value at %[1]s itself, such as one that keeps everybody out of the namespace;
+  - one request for locks in different slots, such as %[1]s/1 and %[1]s/2. Give them one tag: %[1]s/{x}1 and %[1]s/{x}2;
+  - parts of a group or another recipe at %[1]s itself. Those further down, as at %[1]s/x, keep working.
+A sample of the namespace has %[2]s, in %[3]d of %[4]d slots. Only the second segment of a path chooses its slot.
+To see whether anybody has used %[1]s itself: lockstep history %[5]s --exact
+`
+
+var errSpreadUnconfirmed error = &cli.Error{
+	Text: "nothing was changed", Code: cli.ExitNotAcquired, Hint: "if no program needs any of this, repeat the command with --yes",
+}
+
+func spreadCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "spread NAMESPACE",
+		SuggestFor: []string{"split", "shard"},
+		Short:      "Divide one large namespace into slots",
+		Long: `Divides a namespace such as /orders into 256 slots, which can then move to different clusters. The
+second segment of a path chooses the slot, so /orders/42/items stays with /orders/42. If that
+segment has a {tag}, only the tag counts. Nothing moves until "lockstep routes balance".
+
+THIS CANNOT BE UNDONE, and some requests are refused from then on. Without --yes, the command says
+which, and changes nothing. Spread only a namespace that is too much for a cluster of its own.`,
+		Example: `  lockstep routes spread /orders --dry-run
+  lockstep routes spread /orders --yes && lockstep routes balance`,
+		Args: cobra.MatchAll(cli.ExactArgs("NAMESPACE"), namespaceArg(routes.Slots)),
+	}
+	dryRun := cmd.Flags().Bool("dry-run", false, "say what would be refused afterwards, and change nothing")
+	yes := cmd.Flags().Bool("yes", false, "confirm that the namespace stays spread for ever")
+	runRoutes(conn, out, cmd, func(ctx context.Context, r *routesRun, args []string) error {
+		s, err := r.operator.Status(ctx)
+		if err != nil {
+			return err
+		}
+		if *dryRun || !*yes && !s.Routes.IsSpread(args[0]) {
+			if err := r.explainSpread(ctx, args[0]); err != nil || *dryRun {
+				return err
+			}
+			return errSpreadUnconfirmed
+		}
+		if err := r.operator.Spread(ctx, args[0]); err != nil {
+			return err
+		}
+		defer out.Notef("to divide the slots among the clusters: lockstep routes balance")
+		return r.show(ctx, "/")
+	})
+	return cmd
+}
+
+func (r *routesRun) explainSpread(ctx context.Context, namespace string) error {
+	locks, slots := 0, map[uint32]bool{}
+	for l, err := range r.client.ListLocks(ctx, namespace).All() {
+		if err != nil {
+			return err
+		}
+		slots[routes.Slot(l.Path)] = true
+		locks++
+		if locks == spreadSample {
+			break
+		}
+	}
+	if r.format != render.Table {
+		return render.Document(r.out.Stdout, r.format, map[string]any{"dry_run": true, "sampled_locks": locks, "used_slots": len(slots)})
+	}
+	return render.Fprintf(r.out.Stdout, spreadEffects, namespace, prose.Count(locks, "lock"), len(slots), routes.Slots, prose.ShellQuote(namespace))
+}
+
+// namespaceArg checks that the first argument, if any, can be a range with this many slots.
+func namespaceArg(slots uint32) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return nil
+		}
+		if err := checkRulePath(cmd, args[0]); err != nil {
+			return err
+		}
+		return usageOf(cmd, routes.Range{Prefix: args[0], Slots: slots}.Validate())
+	}
+}

@@ -1,0 +1,88 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/query"
+)
+
+// errNotReady is returned by status if --wait expires.
+var errNotReady error = &cli.Error{Text: "not all members have joined and are up to date", Code: cli.ExitUnavailable}
+
+// awaitReady waits at most within until every member has joined and reached the log position of the first poll. It returns
+// the last status and the members that are not ready, or an error if the nodes refuse this client. timeout bounds the wait
+// for each node. If within is 0, it polls all nodes once.
+func awaitReady(
+	ctx context.Context, c *client.Client, within, timeout time.Duration,
+) (cluster render.Cluster, missing []string, err error) {
+	var goal client.Position
+	for deadline := time.Now().Add(within); within > 0; {
+		members, err := leaderMembers(ctx, c)
+		if errors.Is(err, client.ErrNotPermitted) {
+			return cluster, nil, err
+		}
+		missing = absentMembers(members)
+		if len(missing) == 0 { // otherwise a lost node would delay every poll
+			nodes := query.Statuses(ctx, c.Home(), nodesOf(members), timeout)
+			query.AskThroughEndpoint(ctx, c.Home(), nodes, timeout)
+			cluster = render.NewCluster(nodes)
+			if goal == (client.Position{}) {
+				goal = cluster.Position()
+			}
+			missing = laggingNodes(cluster, goal)
+			if cluster.Quorum && len(missing) == 0 {
+				return cluster, nil, nil
+			}
+		}
+		if time.Now().After(deadline) {
+			break
+		}
+		if !cli.Sleep(ctx, cli.PollInterval) {
+			return cluster, missing, nil
+		}
+	}
+	return render.NewCluster(query.NodesWithin(ctx, c.Home(), timeout)), missing, nil
+}
+
+// leaderMembers returns the members that the leader lists, or an error if no leader answers.
+func leaderMembers(ctx context.Context, c client.Target) ([]admin.MemberInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, query.StatusTimeout)
+	defer cancel()
+	return admin.New(c).ListMembers(ctx)
+}
+
+func nodesOf(members []admin.MemberInfo) (nodes []client.Member) {
+	for _, m := range members {
+		nodes = append(nodes, m.Member)
+	}
+	return nodes
+}
+
+// absentMembers returns the members that are disconnected from the leader, or have not joined yet.
+func absentMembers(members []admin.MemberInfo) (names []string) {
+	if len(members) == 0 {
+		return []string{"the leader"}
+	}
+	for _, m := range members {
+		if !m.Connected || m.Joining || m.Replaces != "" {
+			names = append(names, m.Node)
+		}
+	}
+	return names
+}
+
+// laggingNodes returns the nodes that have not joined yet, or have not reached the position goal.
+func laggingNodes(cluster render.Cluster, goal client.Position) (names []string) {
+	for _, n := range cluster.Nodes {
+		if n.Status == nil || n.Status.Waits != "" || n.Status.Position.Compare(goal) < 0 {
+			names = append(names, n.Node)
+		}
+	}
+	return names
+}

@@ -1,0 +1,78 @@
+package configcmd
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/cmd/internal/cmdline"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/clientconfig"
+)
+
+// Command returns the command "lockstep config".
+func Command(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "config",
+		SuggestFor: []string{"configuration", "context", "settings"},
+		Short:      "Show which cluster is used and why, or write the configuration file",
+		Long: `Shows which cluster, endpoints and certificates other commands use, where each value comes from,
+and the clusters in the configuration files. It needs no running cluster. It fails if other
+commands could not connect because of the configuration.
+
+The files are /etc/lockstep/client.yaml, for all users, and ~/.config/lockstep/client.yaml. A
+cluster in the user's file replaces the one with the same name in the other. --config or
+LOCKSTEP_CONFIG names one file that is read instead of both.`,
+		Example: `  lockstep config
+  lockstep config --cluster orders -o json
+  lockstep config add orders --endpoints 10.0.0.1:7411 --ca ca.pem --cert client.pem --key client-key.pem
+  lockstep config use orders`,
+		Args: cmdline.NoSubcommand,
+	}
+	format := render.OutputFlag(cmd)
+	cmd.RunE = func(*cobra.Command, []string) error {
+		config, problem := configuration(conn, time.Now())
+		if problem != nil {
+			config.Problem = cli.Message(problem)
+		}
+		return errors.Join(render.WriteConfig(out.Stdout, *format, config), problem)
+	}
+	cmd.AddCommand(addClusterCommand(conn, out), useClusterCommand(conn, out))
+	return cmd
+}
+
+// configuration returns the effective configuration, and the first error that would prevent a connection.
+func configuration(conn *cli.Connector, now time.Time) (render.Config, error) {
+	config := render.Config{Clusters: []render.ConfiguredCluster{}}
+	if all, err := clientconfig.LoadClusters(conn.Target); err == nil { // otherwise Find reports the error, if it needs the files
+		for _, c := range all.All {
+			certificate, _ := cli.CheckCertificate(
+				&clientconfig.Found{CA: clientconfig.Value{Value: c.CA}, Cert: clientconfig.Value{Value: c.Cert}, Key: clientconfig.Value{Value: c.Key}}, now)
+			config.Clusters = append(config.Clusters, render.ConfiguredCluster{
+				Name: c.Name, Default: c.Name == all.Default || len(all.All) == 1,
+				Endpoints: c.Endpoints, Certificate: certificate, From: c.At.String(),
+			})
+		}
+	}
+	found, err := clientconfig.Find(conn.Target)
+	if err != nil {
+		return config, fmt.Errorf("%w: %w", cli.ErrConfig, err)
+	}
+	certificate, err := cli.CheckCertificate(found, now)
+	flag := func(v clientconfig.Value, name string) clientconfig.Value {
+		if v.From == clientconfig.Option && v.Value != "" {
+			v.From = name
+		}
+		return v
+	}
+	endpoints := flag(clientconfig.Value{Value: found.Endpoints[0], From: found.EndpointsFrom}, "--endpoints")
+	config.Used = &render.Connection{
+		Cluster: flag(found.Cluster, "--cluster"), Endpoints: render.Endpoints{Value: found.Endpoints, From: endpoints.From},
+		CA: flag(found.CA, "--ca"), Cert: flag(found.Cert, "--cert"), Key: flag(found.Key, "--key"), Certificate: certificate,
+		Transport: flag(found.Transport, "--transport"), ServerName: found.ServerName, OnlyEndpoints: found.OnlyEndpoints,
+	}
+	return config, err
+}

@@ -1,0 +1,144 @@
+package configcmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/internal/validate"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/clientconfig"
+)
+
+func addClusterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var replace bool
+	cmd := &cobra.Command{
+		Use:        "add CLUSTER --endpoints ADDRESSES --ca FILE --cert FILE --key FILE",
+		SuggestFor: []string{"set", "set-cluster", "create"},
+		Short:      "Add a cluster to the configuration file",
+		Long: `Writes how to reach a cluster to ~/.config/lockstep/client.yaml, or to the file that --config or
+LOCKSTEP_CONFIG names, such as /etc/lockstep/client.yaml for all users. CLUSTER is the cluster's
+own name, as in the configuration of its nodes and in "lockstep status". Omitted flags
+are taken from the environment variables. --data takes everything from the data directory of
+"lockstepd dev".
+
+The certificates stay where they are: the file has only their paths. Comments in the file are kept.`,
+		Example: `  lockstep config add orders --endpoints 10.0.0.1:7411,10.0.0.2:7411 --ca ca.pem --cert client.pem --key client-key.pem
+  lockstep config add dev --data ./data`,
+		Args: cli.ExactArgs("CLUSTER"),
+	}
+	cmd.Flags().BoolVar(&replace, "replace", false, "replace the cluster if it is already in the file")
+	cmd.RunE = func(_ *cobra.Command, args []string) error { return addCluster(conn, out, args[0], replace) }
+	return cmd
+}
+
+func addCluster(conn *cli.Connector, out cli.Output, name string, replace bool) error {
+	if err := validate.ClusterName(name); err != nil {
+		return cli.Usagef("lockstep config add: %w", err)
+	}
+	request := conn.Target
+	request.Cluster = ""
+	found, err := clientconfig.Given(request)
+	if err != nil {
+		return fmt.Errorf("%w: %w", cli.ErrConfig, err)
+	}
+	for _, address := range found.Endpoints {
+		if err := validate.Address(address); err != nil {
+			return cli.Usagef("lockstep config add: --endpoints: %w", err)
+		}
+	}
+	if slices.Contains([]string{found.CA.Value, found.Cert.Value, found.Key.Value}, clientconfig.AsText) {
+		return cli.Usagef("lockstep config add: the certificates are given as text: name their files with --ca, --cert and --key")
+	}
+	if _, err := cli.CheckCertificate(found, time.Now()); err != nil {
+		return err
+	}
+	before, err := readClusters(conn)
+	if errors.Is(err, fs.ErrPermission) { // a user who may not read the system's file can still have their own
+		before, err = &clientconfig.Clusters{}, nil
+	}
+	if err != nil {
+		return err
+	}
+	return editFile(conn, out, func(edit *clientconfig.Edit) (done string, err error) {
+		err = edit.Put(&clientconfig.Cluster{
+			Name: name, Endpoints: found.Endpoints, CA: found.CA.Value, Cert: found.Cert.Value, Key: found.Key.Value,
+			Transport: found.Transport.Value, ServerName: found.ServerName.Value, OnlyEndpoints: found.OnlyEndpoints.Value,
+		}, replace)
+		if errors.Is(err, clientconfig.ErrExists) {
+			return "", cli.Usagef("lockstep config add: %w; to replace it: --replace", err)
+		}
+		// Commands that name no cluster must not change their meaning.
+		if before.Default == "" && len(before.All) == 1 && before.All[0].Name != name {
+			edit.SetDefault(before.All[0].Name)
+			return fmt.Sprintf("Added cluster %s. The default is still %s; to change it: lockstep config use %s.",
+				name, before.All[0].Name, name), err
+		}
+		return fmt.Sprintf("Added cluster %s.", name), err
+	})
+}
+
+func useClusterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	return &cobra.Command{
+		Use:        "use CLUSTER",
+		SuggestFor: []string{"default", "use-cluster", "use-context"},
+		Short:      "Set the default cluster in the configuration file",
+		Long: `Sets the cluster that commands and programs use if they name none. It changes
+~/.config/lockstep/client.yaml, or the file that --config or LOCKSTEP_CONFIG names.`,
+		Example:           "  lockstep config use orders",
+		Args:              cli.ExactArgs("CLUSTER"),
+		ValidArgsFunction: cli.FirstOnly(cli.CompleteCluster(conn)),
+		RunE: func(_ *cobra.Command, args []string) error {
+			all, err := readClusters(conn)
+			if err != nil {
+				return err
+			}
+			if _, err := all.Choose(args[0]); err != nil {
+				return fmt.Errorf("%w: %w", cli.ErrConfig, err)
+			}
+			return editFile(conn, out, func(edit *clientconfig.Edit) (string, error) {
+				edit.SetDefault(args[0])
+				return fmt.Sprintf("The default cluster is now %s.", args[0]), nil
+			})
+		},
+	}
+}
+
+// readClusters reads the configuration files. A file that does not exist has no cluster.
+func readClusters(conn *cli.Connector) (*clientconfig.Clusters, error) {
+	all, err := clientconfig.LoadClusters(conn.Target)
+	if errors.Is(err, fs.ErrNotExist) {
+		return &clientconfig.Clusters{}, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", cli.ErrConfig, err)
+	}
+	return all, nil
+}
+
+// editFile applies change to the configuration file, and prints the summary that it returns.
+func editFile(conn *cli.Connector, out cli.Output, change func(*clientconfig.Edit) (done string, err error)) error {
+	name := cmp.Or(conn.Target.ConfigFile, os.Getenv(clientconfig.EnvConfig), clientconfig.UserFile())
+	if name == "" {
+		return cli.Usagef("lockstep config: this user has no home directory: specify the file with --config")
+	}
+	edit, err := clientconfig.Change(name)
+	if err != nil {
+		return fmt.Errorf("%w: %w", cli.ErrConfig, err)
+	}
+	done, err := change(edit)
+	if err != nil {
+		return err
+	}
+	if err := edit.Save(); err != nil {
+		return fmt.Errorf("%w: %w", cli.ErrConfig, err)
+	}
+	return render.Fprintf(out.Stdout, "%s\nWrote %s.\n", done, name)
+}

@@ -1,0 +1,62 @@
+package inspectcmd
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/query"
+)
+
+func deadlocksCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var dot bool
+	cmd := &cobra.Command{
+		Use:   "deadlocks",
+		Short: "Show recent deadlocks and which request was refused to end each",
+		Long: `Shows the most recent deadlocks in namespaces that detect them, which is the default (see
+"lockstep policy"). Each owner waited for the next one, and the last for the first. The request
+of the first owner was refused, so that the others could continue.` + cli.StaleHelp,
+		Example: `  lockstep deadlocks
+  lockstep deadlocks --dot | dot -Tsvg > deadlocks.svg`,
+		Args: cli.ExactArgs(),
+	}
+	read := cli.AddReadFlags(conn, cmd)
+	cmd.Flags().BoolVar(&dot, "dot", false, "print a graph in Graphviz's DOT language")
+	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
+		if dot {
+			*read.Format = render.Table // DOT ignores the headings of clusters, which begin with #
+		}
+		return query.PrintAll(ctx, c, out, read, "/", func(c *client.Cluster, out cli.Output, format render.Format) error {
+			var l render.Deadlocks
+			var err error
+			l.Deadlocks, l.Read, err = admin.New(c).ListDeadlocks(ctx, read.Options()...)
+			if err == nil && len(l.Deadlocks) == 0 {
+				err = checkReadAccess(ctx, c, read.Options())
+			}
+			if err != nil {
+				return err
+			}
+			l.Clients = sessionLabels(l.Deadlocks)
+			if dot {
+				return render.DeadlocksDOT(out.Stdout, l)
+			}
+			return render.WriteDeadlocks(out.Stdout, format, l)
+		})
+	})
+	return cmd
+}
+
+// sessionLabels returns the labels of the sessions in deadlocks.
+func sessionLabels(deadlocks []admin.Deadlock) map[client.SessionID]string {
+	clients := map[client.SessionID]string{}
+	for _, d := range deadlocks {
+		for _, link := range d.Links {
+			clients[link.Session] = link.Label
+		}
+	}
+	return clients
+}

@@ -1,0 +1,77 @@
+package inspectcmd
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/client/inspect"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+func explainCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var limit int
+	cmd := &cobra.Command{
+		Use:        "explain PATH",
+		SuggestFor: []string{"why", "blocked", "blockers"},
+		Short:      "Explain why requests for a lock are waiting, and what you can do",
+		Long: `Describes the lock at PATH in plain sentences: who holds it, which requests wait for it, in the
+order in which they will be served, what blocks each of them, and what you can do about it.
+Holders of this lock, of locks above and below it, lock delays and earlier requests can
+block a request. For each holder it shows when it got the lock, when it last sent a heartbeat,
+and what happens if you free the lock. If operators took the lock, or one below it, away during
+the last day, it also says who and why.` + cli.StaleHelp,
+		Example: `  lockstep explain /deploy
+  lockstep explain /deploy -o json | jq -r '.waiters[].because[]'`,
+		Args:              cli.ExactArgs("PATH"),
+		ValidArgsFunction: cli.CompletePath(conn),
+	}
+	read := cli.AddReadFlags(conn, cmd)
+	cmd.Flags().IntVar(&limit, "waiters", 10, "how many waiting requests to explain, at most 100")
+	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
+		x, err := inspect.New(c).Describe(ctx, args[0], limit, read.Options()...)
+		if err != nil {
+			return err
+		}
+		explained := render.Explain(x)
+		explained.Taken, explained.Unknown = recentRevocations(ctx, c, args[0], !explained.Facts.Rules.Hierarchy)
+		return render.WriteExplained(out.Stdout, *read.Format, explained)
+	})
+	return cmd
+}
+
+const (
+	// revocationWindow is how far back explain searches for revocations by operators. It lists at most maxRevocations of them.
+	revocationWindow = 24 * time.Hour
+	maxRevocations   = 3
+	// historyTimeout bounds the search of the audit logs; after it, the output omits the history. historyNodeWait bounds the
+	// wait for each node, which may be down.
+	historyTimeout  = 6 * time.Second
+	historyNodeWait = time.Second
+)
+
+// recentRevocations returns recent revocations of the lock from the audit logs. unknown says why the result may be incomplete.
+// Unless exact is set, it includes the locks below.
+func recentRevocations(ctx context.Context, c *client.Client, path string, exact bool) (taken []admin.HistoryRecord, unknown string) {
+	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
+	defer cancel()
+	h, err := admin.New(c).History(ctx, admin.HistoryQuery{
+		Prefix: path, Exact: exact, Actions: []string{"revoking", "revoked", "broken"},
+		Since: time.Now().Add(-revocationWindow), Limit: 2 * maxRevocations, Wait: historyNodeWait,
+	})
+	if err != nil && (h == nil || len(h.Records) == 0) {
+		return nil, cli.Message(err)
+	}
+	seen := map[client.Token]bool{}
+	for _, r := range h.Records {
+		if r.By != "" && !seen[r.Token] && len(taken) < maxRevocations { // a revocation has two records
+			seen[r.Token] = true
+			taken = append(taken, r)
+		}
+	}
+	return taken, render.Unknown(h)
+}

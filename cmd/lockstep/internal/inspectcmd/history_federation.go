@@ -1,0 +1,61 @@
+package inspectcmd
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/lockstep/internal/query"
+)
+
+// searchHistory searches the audit logs of all clusters, because records stay behind when a range moves. With an error, it may return
+// what it has found.
+func searchHistory(ctx context.Context, c *client.Client, q admin.HistoryQuery) (*admin.History, error) {
+	if !c.Federated() {
+		return admin.New(c).History(ctx, q)
+	}
+	clusters, err := c.Clusters(ctx)
+	if err != nil {
+		return nil, err
+	}
+	parts := make([]*admin.History, len(clusters))
+	errs := query.Each(clusters, func(i int, c *client.Cluster) (err error) {
+		parts[i], err = admin.New(c).History(ctx, q)
+		return err
+	})
+	all := &admin.History{Records: []admin.HistoryRecord{}}
+	for i, part := range parts {
+		name := clusters[i].Name()
+		if errs[i] != nil {
+			all.Nodes = append(all.Nodes, admin.HistoryNode{Node: "cluster " + name, Problem: "its search has failed"})
+			continue
+		}
+		for k := range part.Records {
+			part.Records[k].Cluster = name
+		}
+		for k := range part.Missing {
+			part.Missing[k].Cluster = name
+		}
+		all.Records = mergeRecords(all.Records, part.Records)
+		all.Missing = append(all.Missing, part.Missing...)
+		all.Nodes = append(all.Nodes, part.Nodes...)
+		all.More = all.More || part.More || len(all.Records) > q.Limit
+	}
+	all.Records = all.Records[:min(len(all.Records), q.Limit)]
+	return all, errors.Join(errs...)
+}
+
+// mergeRecords merges by the time of day, newest first. Unlike sorting, it keeps the order of a log whose clock has jumped.
+func mergeRecords(a, b []admin.HistoryRecord) []admin.HistoryRecord {
+	merged := make([]admin.HistoryRecord, 0, len(a)+len(b))
+	for len(a) > 0 && len(b) > 0 {
+		if b[0].Time.After(a[0].Time) {
+			a, b = b, a
+		}
+		merged = append(merged, a[0])
+		a = a[1:]
+	}
+	return append(merged, slices.Concat(a, b)...)
+}

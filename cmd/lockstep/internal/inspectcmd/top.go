@@ -1,0 +1,99 @@
+package inspectcmd
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/cmd/lockstep/internal/top"
+)
+
+const (
+	// minInterval is the shortest time between two samples.
+	minInterval = 100 * time.Millisecond
+	// onceInterval is the default time between them if the result is printed once.
+	onceInterval = 500 * time.Millisecond
+	// topRows is the number of locks and sessions that are printed without a terminal.
+	topRows = 20
+)
+
+func topCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var once bool
+	var every time.Duration
+	cmd := &cobra.Command{
+		Use:   "top [PREFIX]",
+		Short: "Show the busiest locks and sessions, live",
+		Long: `Shows the nodes with their request rates, the locks at and below PREFIX with the longest queues,
+the sessions with the most locks, and the principals that use the most memory. The display is
+refreshed until you press q. s changes the order: of the locks by queue length, by the longest
+wait, or by the longest hold, and of the sessions and principals by request rate.
+
+Without a terminal, with --once and with -o json, it measures the rates for half a second, or for
+the given --interval, prints the result and exits.
+
+REFUSED is the share of the recent attempts that failed because the lock was taken. It shows
+callers that poll instead of waiting, as Redis clients do.`,
+		Example: `  lockstep top
+  lockstep top /orders --sort hold
+  lockstep top --sort requests          # find the busiest client
+  lockstep top --once -o json | jq '.locks[0]'`,
+		Args:              cli.PrefixArg,
+		ValidArgsFunction: cli.CompletePath(conn),
+	}
+	format := render.OutputFlag(cmd)
+	cmd.Flags().BoolVar(&once, "once", false, "print once and exit")
+	cmd.Flags().DurationVar(&every, "interval", 2*time.Second, "time between two refreshes")
+	order := render.SortFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if every < minInterval {
+			return cli.Usagef("lockstep top: --interval %v is shorter than %v", every, minInterval)
+		}
+		c, err := conn.Open(cmd.Context())
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		sampler := &top.Sampler{Client: c, Nodes: query.Nodes, Prefix: cli.Prefix(args)}
+		if !once && *format == render.Table && cli.IsTerminal(out.Stdout) {
+			return top.Run(cmd.Context(), top.Config{Interval: every, Order: *order, Sample: sampler.Sample, Explain: cli.Message}, out.Stdout)
+		}
+		if !cmd.Flags().Changed("interval") {
+			every = onceInterval
+		}
+		return printTop(cmd.Context(), conn, out, sampler, every, *format, *order)
+	}
+	return cmd
+}
+
+// printTop prints one sample. It takes two, because rates need a period.
+func printTop(
+	ctx context.Context, conn *cli.Connector, out cli.Output, s *top.Sampler, every time.Duration, f render.Format, by render.TopOrder,
+) error {
+	take := func() (render.Top, error) {
+		ctx, cancel := context.WithTimeout(ctx, conn.Timeout)
+		defer cancel()
+		return s.Sample(ctx)
+	}
+	if _, err := take(); err != nil {
+		return err
+	}
+	if !cli.Sleep(ctx, every) {
+		return context.Cause(ctx)
+	}
+	t, err := take()
+	if err != nil {
+		return err
+	}
+	t.Sort(by)
+	t.Cut(topRows)
+	err = render.WriteTop(out.Stdout, f, t, by)
+	if err == nil && slices.ContainsFunc(t.Clusters, func(c render.TopCluster) bool { return c.Problem != "" }) {
+		return cli.ExitError(cli.ExitUnavailable)
+	}
+	return err
+}

@@ -1,0 +1,103 @@
+package inspectcmd
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/client/admin"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+func watchCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var from string
+	var listing, exact bool
+	cmd := &cobra.Command{
+		Use:   "watch [PREFIX]",
+		Short: "Print lock events as they happen",
+		Long: `Prints every event of the locks at and below PREFIX until you interrupt it. Events come in log
+order, without gaps or duplicates, even when the leader changes or nodes restart. With -o json
+each line is one object. Without a leader there are no events, and standard error says so.
+
+Each line begins with the position of the event. --from POSITION resumes after that position.
+If the service no longer keeps those events, it says so and lists the locks that are held now.
+
+Every node can serve a watch. With --endpoints, the given nodes are preferred, such as a nearby
+replica.`,
+		Example: `  lockstep watch
+  lockstep watch /orders -o json | jq 'select(.kind == "granted") | .token'
+  lockstep watch /orders --from 1042.1`,
+		Args:              cli.PrefixArg,
+		ValidArgsFunction: cli.CompletePath(conn),
+	}
+	format := render.OutputFlag(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&from, "from", "", "resume after this position, such as 1042.1 (default: start now)")
+	flags.BoolVar(&listing, "listing", false, "begin with a list of the locks that are held now")
+	flags.BoolVar(&exact, "exact", false, "watch only the path itself, not the locks below it")
+	flags.BoolVar(&conn.Nearest, "nearest", false, "use the node with the shortest round trip")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var options []client.WatchOption
+		if exact {
+			options = append(options, client.WatchExact())
+		}
+		switch {
+		case from != "" && listing:
+			return cli.Usagef("lockstep watch: --listing starts now, but --from starts earlier: choose one")
+		case from != "":
+			after, err := client.ParsePosition(from)
+			if err != nil {
+				return cli.Usagef("lockstep watch: --from: %w", err)
+			}
+			options = append(options, client.WatchAfter(after))
+		case listing:
+			options = append(options, client.WatchListing())
+		}
+		return watch(cmd.Context(), conn, out, cli.Prefix(args), *format, options)
+	}
+	return cmd
+}
+
+func watch(
+	ctx context.Context, conn *cli.Connector, out cli.Output, prefix string, format render.Format, options []client.WatchOption,
+) error {
+	ctx, stop := cli.UntilPipeCloses(ctx, out.Stdout)
+	defer stop()
+	conn.AnyNode = true
+	c, err := conn.Open(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for event, err := range cli.Watch(ctx, c, out, prefix, options...) {
+		var gap *client.CompactedError
+		switch {
+		case errors.As(err, &gap):
+			gap.Time, gap.Clock = listingTimes(ctx, c, gap.Time, gap.Clock)
+			err = render.WriteGap(out.Stdout, format, gap)
+		case err == nil:
+			if event.Kind == client.EventListing {
+				event.Time, event.Clock = listingTimes(ctx, c, event.Time, event.Clock)
+			}
+			err = render.WriteEvent(out.Stdout, format, event)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// listingTimes returns the timestamps of a listing. An empty listing has none, so the node's current time is used.
+func listingTimes(ctx context.Context, c *client.Client, log client.LogTime, clock time.Time) (client.LogTime, time.Time) {
+	if log == 0 {
+		if status, err := admin.New(c).Status(ctx, ""); err == nil {
+			return status.LogTime, status.LogClock
+		}
+	}
+	return log, clock
+}

@@ -1,0 +1,203 @@
+package jobsocket_test
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/jobsocket"
+)
+
+// grant is a fake of *client.Grant.
+type grant struct {
+	path   string
+	held   client.GrantState
+	fails  error
+	waits  chan struct{}
+	gaveUp chan struct{}
+}
+
+func (g *grant) Convert(ctx context.Context, to client.Mode, _ ...client.LockOption) error {
+	if g.waits != nil {
+		close(g.waits)
+		<-ctx.Done()
+		close(g.gaveUp)
+		return ctx.Err()
+	}
+	if g.fails == nil {
+		g.held.Mode = to
+		g.held.Token++
+	}
+	return g.fails
+}
+
+func (g *grant) Path() string { return cmp.Or(g.path, "/a") }
+
+func (g *grant) Validate(context.Context) error { return g.fails }
+
+func (g *grant) State() client.GrantState { return g.held }
+
+func serve(t *testing.T, grants ...*grant) *jobsocket.Server {
+	t.Helper()
+	s, err := jobsocket.Serve("c:1:7", grants...)
+	require.NoError(t, err)
+	s.Admit(func(pid int, _ bool) bool { return pid == os.Getpid() })
+	t.Cleanup(s.Close)
+	t.Setenv(jobsocket.Variable, s.Path())
+	return s
+}
+
+func TestConvertTellsWhatIsHeldThen(t *testing.T) {
+	serve(t, &grant{held: client.GrantState{Token: 6, Floor: 2, Mode: client.ModeShared}})
+	a, err := jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Convert, Mode: "X"})
+	require.NoError(t, err)
+	assert.Equal(t, jobsocket.Response{HeldLock: jobsocket.HeldLock{Path: "/a", Token: 7, Floor: 2, Mode: "exclusive"}}, a)
+}
+
+func TestSeveralLocksAreToldApart(t *testing.T) {
+	a, b := &grant{held: client.GrantState{Token: 6, Mode: client.ModeShared}},
+		&grant{path: "/b", held: client.GrantState{Token: 7, Mode: client.ModeShared}}
+	serve(t, b, a)
+	answer, err := jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Convert, Mode: "X", Path: "/a"})
+	require.NoError(t, err)
+	assert.Equal(t, jobsocket.Response{
+		HeldLock: jobsocket.HeldLock{Path: "/b", Token: 7, Mode: "shared"}, And: []jobsocket.HeldLock{{Path: "/a", Token: 7, Mode: "exclusive"}},
+	}, answer, "in the order in which they were named")
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Convert, Mode: "X"})
+	require.ErrorIs(t, err, client.ErrInvalid)
+	require.ErrorContains(t, err, "specify the PATH")
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Convert, Mode: "X", Path: "/c"})
+	require.ErrorContains(t, err, "/c is not one of the locks")
+	a.fails = &client.Error{Err: client.ErrLost, Reason: client.ReasonNotHeld}
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Validate})
+	require.ErrorIs(t, err, client.ReasonNotHeld, "one that is lost is enough")
+}
+
+func TestErrorsKeepTheirKind(t *testing.T) {
+	g := &grant{fails: &client.Error{Err: client.ErrHeld, Reason: client.ReasonUpgradeConflict}}
+	serve(t, g)
+	_, err := jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Convert, Mode: "X"})
+	require.ErrorIs(t, err, client.ReasonUpgradeConflict)
+	g.fails = &client.Error{Err: client.ErrLost, Reason: client.ReasonNotHeld}
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Validate})
+	require.ErrorIs(t, err, client.ReasonNotHeld)
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Convert, Mode: "Y"})
+	require.ErrorIs(t, err, client.ErrInvalid)
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Do: "fly"})
+	require.ErrorIs(t, err, client.ErrInvalid)
+}
+
+func TestRequestIsGivenUpWithItsAsker(t *testing.T) {
+	g := &grant{waits: make(chan struct{}), gaveUp: make(chan struct{})}
+	serve(t, g)
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
+		<-g.waits
+		cancel()
+	}()
+	_, err := jobsocket.Call(ctx, jobsocket.Request{Do: jobsocket.Convert, Mode: "X"})
+	require.ErrorIs(t, err, context.Canceled)
+	select {
+	case <-g.gaveUp:
+	case <-time.After(10 * time.Second):
+		t.Fatal("nobody gave the conversion up")
+	}
+}
+
+// say sends raw bytes and reads the response.
+func say(t *testing.T, s *jobsocket.Server, data []byte) (jobsocket.Response, error) {
+	t.Helper()
+	conn, err := net.Dial("unix", s.Path())
+	require.NoError(t, err)
+	defer conn.Close()
+	_, _ = conn.Write(data) // the server stops reading an endless request
+	line, err := bufio.NewReader(conn).ReadBytes('\n')
+	if err != nil {
+		return jobsocket.Response{}, err
+	}
+	var a jobsocket.Response
+	require.NoError(t, json.Unmarshal(line, &a))
+	return a, nil
+}
+
+func TestEndlessRequestIsRefused(t *testing.T) {
+	a, err := say(t, serve(t, new(grant)), bytes.Repeat([]byte("a"), 64<<10))
+	require.NoError(t, err)
+	assert.Contains(t, a.Error, "malformed request")
+}
+
+// For any input, the grant changes only if the request names a mode, and every line gets a
+// response.
+func FuzzRequest(f *testing.F) {
+	f.Add([]byte(`{"do":"convert","mode":"X","wait_ns":-1}`))
+	f.Add([]byte(`{"do":"validate"}`))
+	f.Add([]byte(`{"do":"convert","mode":7}`))
+	f.Add([]byte("{"))
+	f.Fuzz(func(t *testing.T, request []byte) {
+		g := &grant{held: client.GrantState{Token: 6, Floor: 2, Mode: client.ModeShared}}
+		s, err := jobsocket.Serve("c:1:7", g)
+		require.NoError(t, err)
+		s.Admit(func(int, bool) bool { return true })
+		defer s.Close()
+		line, _, _ := bytes.Cut(request, []byte("\n"))
+		a, err := say(t, s, append(bytes.Clone(line), '\n'))
+		require.NoError(t, err)
+		s.Close()
+		if a.Error != "" {
+			require.Equal(t, client.Token(6), g.held.Token, "refused, and changed all the same: %s", a.Error)
+			return
+		}
+		a.Above = nil
+		require.Equal(t, jobsocket.Response{HeldLock: jobsocket.HeldLock{Path: "/a", Token: g.held.Token, Floor: 2, Mode: g.held.Mode.String()}}, a)
+	})
+}
+
+// A daemon keeps the variables of the command that has started it.
+func TestOtherProcessesAreRefused(t *testing.T) {
+	g := &grant{held: client.GrantState{Token: 6, Mode: client.ModeShared}}
+	s, err := jobsocket.Serve("c:1:7", g)
+	require.NoError(t, err)
+	defer s.Close()
+	s.Admit(func(int, bool) bool { return false })
+	t.Setenv(jobsocket.Variable, s.Path())
+	for _, do := range []jobsocket.Verb{jobsocket.Convert, jobsocket.Validate, jobsocket.Show, jobsocket.Above} {
+		_, err := jobsocket.Call(t.Context(), jobsocket.Request{Do: do, Mode: "X"})
+		require.ErrorIs(t, err, jobsocket.ErrNoLock)
+	}
+	assert.Equal(t, client.ModeShared, g.held.Mode)
+}
+
+func TestWithoutALock(t *testing.T) {
+	t.Setenv(jobsocket.Variable, "")
+	_, err := jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Validate})
+	require.ErrorIs(t, err, jobsocket.ErrNoLock)
+	s := serve(t, new(grant))
+	s.Close()
+	_, err = jobsocket.Call(t.Context(), jobsocket.Request{Do: jobsocket.Validate})
+	require.ErrorIs(t, err, jobsocket.ErrNoLock)
+	assert.NoFileExists(t, s.Path())
+	_, err = os.Stat(s.Path())
+	require.Error(t, err)
+}
+
+// After --reentrant, a command may rely on a lock of a lockstep process further out.
+func TestValidateAsksFurtherOut(t *testing.T) {
+	inner := serve(t, &grant{path: "/inner"})
+	serve(t, &grant{path: "/outer", fails: &client.Error{Err: client.ErrLost}}) // the variable names this one
+	for path, want := range map[string]bool{"/inner": false, "/outer": true} {
+		a, err := say(t, inner, fmt.Appendf(nil, `{"do":"validate","pid":%d,"paths":[%q]}`+"\n", os.Getpid(), path))
+		require.NoError(t, err)
+		assert.Equal(t, want, a.Error != "", path)
+	}
+}

@@ -1,0 +1,258 @@
+package jobsocket
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"lockstep/client"
+)
+
+// Variable is the environment variable with the path of the socket.
+const Variable = "LOCKSTEP_CONTROL"
+
+// name is the file name of the socket.
+const name = "control"
+
+// maxLine bounds a request and a response, in bytes. The server rejects longer requests.
+const maxLine = 64 << 10
+
+// Grant is the part of *client.Grant that the server uses.
+type Grant interface {
+	Path() string
+	Convert(ctx context.Context, to client.Mode, opts ...client.LockOption) error
+	Validate(ctx context.Context) error
+	State() client.GrantState
+}
+
+var _ Grant = (*client.Grant)(nil)
+
+// Server answers the requests of the command. Close it after use.
+type Server struct {
+	// session names the session of the grants, which are in the order of the command line.
+	session string
+	grants  []Grant
+	// numbers has the permit numbers, by path.
+	numbers map[string]string
+	// admitted is closed once has is set. has reports whether a process belongs to the command.
+	admitted chan struct{}
+	has      func(pid int, keep bool) bool
+	listener net.Listener
+	dir      string
+	ctx      context.Context
+	stop     context.CancelFunc
+	serving  sync.WaitGroup
+}
+
+// Serve listens on a new socket. Answers wait for Admit. If no directory can hold the socket, Serve returns the error of the
+// system, and a Server that nobody can reach.
+func Serve[G Grant](session string, grants ...G) (*Server, error) {
+	s := &Server{session: session, admitted: make(chan struct{})}
+	var err error
+	s.listener, s.dir, err = listen(os.TempDir(), "/tmp", "/dev/shm", "/var/tmp")
+	if err != nil {
+		return s, err
+	}
+	for _, g := range grants {
+		s.grants = append(s.grants, g)
+	}
+	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.serving.Go(s.accept)
+	return s, nil
+}
+
+// listen creates the socket in a new directory below the first usable parent. A parent may be read-only, or its path too
+// long for a socket.
+func listen(parents ...string) (net.Listener, string, error) {
+	var problems []error
+	for _, parent := range parents {
+		dir, err := os.MkdirTemp(parent, "lockstep-")
+		if err != nil {
+			problems = append(problems, err)
+			continue
+		}
+		l, err := net.Listen("unix", filepath.Join(dir, name))
+		if err == nil {
+			return l, dir, nil
+		}
+		problems = append(problems, err, os.RemoveAll(dir))
+	}
+	return nil, "", fmt.Errorf("cannot create the control socket: %w", errors.Join(problems...))
+}
+
+// Admit sets the function that decides which processes belong to the command. Only those get answers. Call it at most
+// once.
+func (s *Server) Admit(has func(pid int, keep bool) bool) {
+	s.has = has
+	close(s.admitted)
+}
+
+// SetPermitNumbers sets the permit numbers, by path. Call it before Admit.
+func (s *Server) SetPermitNumbers(numbers map[string]string) { s.numbers = numbers }
+
+// Dir returns the socket's private directory, or "" if there is no socket.
+func (s *Server) Dir() string { return s.dir }
+
+// Path returns the path of the socket, or "" if there is none.
+func (s *Server) Path() string {
+	if s.listener == nil {
+		return ""
+	}
+	return filepath.Join(s.dir, name)
+}
+
+// Close cancels all pending requests and removes the socket.
+func (s *Server) Close() {
+	if s.listener == nil {
+		return
+	}
+	s.stop()
+	_ = s.listener.Close() // nothing can be done about an error
+	s.serving.Wait()
+	_ = os.RemoveAll(s.dir)
+}
+
+func (s *Server) accept() {
+	for {
+		conn, err := s.listener.Accept()
+		if err != nil {
+			return
+		}
+		s.serving.Go(func() { s.serve(conn) })
+	}
+}
+
+// serve answers one request. It cancels the request if the caller disconnects.
+func (s *Server) serve(conn net.Conn) {
+	ctx, cancel := context.WithCancel(s.ctx)
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	defer stop()
+	defer conn.Close()
+	line, err := bufio.NewReader(io.LimitReader(conn, maxLine)).ReadBytes('\n')
+	if err != nil && len(line) < maxLine {
+		return // the caller has disconnected
+	}
+	s.serving.Go(func() {
+		// Read until the caller disconnects. Anything after the request is ignored: stopping at
+		// excess input would drop the connection before the error response is sent.
+		_, _ = io.Copy(io.Discard, conn)
+		cancel()
+	})
+	_ = json.NewEncoder(conn).Encode(s.answer(ctx, conn, line)) // the caller may have gone
+}
+
+func (s *Server) answer(ctx context.Context, conn net.Conn, line []byte) Response {
+	var q Request
+	if err := json.Unmarshal(line, &q); err != nil {
+		return failed(fmt.Errorf("%w: malformed request: %w", client.ErrInvalid, err))
+	}
+	select {
+	case <-s.admitted:
+	case <-ctx.Done():
+		return failed(errNotInCommand)
+	}
+	if !s.has(peer(conn, q.PID), q.Keep) {
+		return failed(errNotInCommand)
+	}
+	var err error
+	switch q.Do {
+	case Convert:
+		err = s.convert(ctx, q)
+	case Validate:
+		err = s.validate(ctx, q)
+	case Show:
+	case Above:
+		return s.above(ctx, q)
+	default:
+		err = fmt.Errorf("%w: unknown operation %q", client.ErrInvalid, q.Do)
+	}
+	if err != nil {
+		return failed(err)
+	}
+	return s.held()
+}
+
+// held returns the current state of the held locks.
+func (s *Server) held() Response {
+	all := make([]HeldLock, len(s.grants))
+	for i, g := range s.grants {
+		all[i] = s.heldLock(g, g.State())
+	}
+	return Response{HeldLock: all[0], And: all[1:]}
+}
+
+func (s *Server) heldLock(g Grant, now client.GrantState) HeldLock {
+	return HeldLock{
+		Path: g.Path(), Token: now.Token, Floor: now.Floor, Mode: now.Mode.String(), Permits: now.Permits, Numbers: s.numbers[g.Path()],
+	}
+}
+
+// above returns the locks that this process and the enclosing ones still hold.
+func (s *Server) above(ctx context.Context, q Request) Response {
+	own := Outer{Session: s.session}
+	for _, g := range s.grants {
+		if now := g.State(); !now.HeldUntil.IsZero() {
+			own.Locks = append(own.Locks, s.heldLock(g, now))
+		}
+	}
+	now := s.held()
+	now.Above = []Outer{own}
+	// If nobody answers, this command runs under no other.
+	if outer, err := Call(ctx, Request{Do: Above, Keep: q.Keep && q.Outers > 0, Outers: q.Outers - 1}); err == nil {
+		now.Above = append(now.Above, outer.Above...)
+	}
+	return now
+}
+
+// validate checks the grants, and those further out if the command relies on them.
+func (s *Server) validate(ctx context.Context, q Request) (err error) {
+	for _, g := range s.grants {
+		err = errors.Join(err, g.Validate(ctx))
+		q.Paths = slices.DeleteFunc(q.Paths, func(path string) bool { return path == g.Path() })
+	}
+	if err == nil && len(q.Paths) > 0 {
+		if _, outer := Call(ctx, q); !errors.Is(outer, ErrNoLock) && !errors.Is(outer, ErrOtherUser) {
+			return outer
+		}
+	}
+	return err
+}
+
+// grantAt returns the grant that a request refers to.
+func (s *Server) grantAt(path string) (Grant, error) {
+	for _, g := range s.grants {
+		if g.Path() == path || path == "" && len(s.grants) == 1 {
+			return g, nil
+		}
+	}
+	if path == "" {
+		return nil, fmt.Errorf("%w: this command holds several locks: specify the PATH of one, such as %s", client.ErrInvalid, s.grants[0].Path())
+	}
+	return nil, fmt.Errorf("%w: %s is not one of the locks of the innermost `lockstep lock` that holds any", client.ErrInvalid, path)
+}
+
+func (s *Server) convert(ctx context.Context, q Request) error {
+	grant, err := s.grantAt(q.Path)
+	if err != nil {
+		return err
+	}
+	mode, err := client.ParseMode(q.Mode)
+	if err != nil {
+		return err
+	}
+	var options []client.LockOption
+	if q.Wait != nil {
+		options = append(options, client.WithWait(time.Duration(*q.Wait)))
+	}
+	return grant.Convert(ctx, mode, options...)
+}

@@ -1,0 +1,115 @@
+package lockcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/jobsocket"
+)
+
+func convertCommand(out cli.Output) *cobra.Command {
+	var wait time.Duration
+	var try bool
+	cmd := &cobra.Command{
+		Use:   "convert MODE [PATH] [--wait D|--try]",
+		Short: "Change the mode of a held lock, from within its command",
+		Long: `Call this from a command run by "lockstep lock". It changes the mode of the held lock to IS,
+IX, S, SIX or X without releasing it. If the command holds several locks, PATH says which one.
+An upgrade may have to wait for other holders; it is served before all new requests. If two
+shared holders both ask for X, the second is refused with exit code 75: it must release its
+lock and acquire it again.
+
+The conversion also changes the grant's token. Pass the output to eval to update the variables.
+After a failure the output is a statement that fails, such as "(exit 75)".`,
+		Example: `  lockstep lock /report --shared -- sh -c './check && ` +
+			`new=$(lockstep convert X) && eval "$new" && ./update "$LOCKSTEP_TOKEN"'`,
+		Args:              cli.MinArgs(1, "MODE", "PATH"),
+		ValidArgsFunction: cli.FirstOnly(cli.OneOf("IS", "IX", "S", "SIX", "X")),
+	}
+	format := render.OutputFlag(cmd)
+	cmd.Flags().DurationVar(&wait, "wait", 0, "give up after waiting this long (default: wait forever)")
+	cmd.Flags().BoolVar(&try, "try", false, "fail at once if other holders block the conversion")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		waits := cmd.Flags().Changed("wait")
+		switch _, err := client.ParseMode(args[0]); {
+		case err != nil:
+			return cli.Usagef("lockstep convert: no such mode: %s: want IS, IX, S, SIX or X", args[0])
+		case try && waits:
+			return cli.Usagef("lockstep convert: --try does not wait, but --wait does: choose one")
+		case wait < 0:
+			return cli.Usagef("lockstep convert: --wait %v is negative: want a time such as 30s, or use --try", wait)
+		}
+		q := jobsocket.Request{Do: jobsocket.Convert, Mode: args[0]}
+		if len(args) > 1 {
+			q.Path = args[1]
+		} else if named := namedPaths(); len(named) == 1 { // after --reentrant, the process that answers may hold another lock
+			q.Path = named[0]
+		} else if len(named) > 1 {
+			return cli.Usagef("lockstep convert: this command holds several locks: specify the PATH of one, such as %s", named[0])
+		}
+		if bound := int64(wait); try || waits {
+			q.Wait = &bound
+		}
+		defer showProgress(out, progressDelay, "waiting for other holders, to change the lock to "+args[0])()
+		err := control(cmd.Context(), out, q, *format)
+		if errors.Is(err, client.ErrHeld) && errors.Is(err, client.Reason("")) { // no other reason is given
+			out.Notef("the lock cannot change to %s now, because others block it: lockstep locks", args[0])
+			return cli.ExitError(cli.ExitNotAcquired)
+		}
+		return err
+	}
+	return cmd
+}
+
+func validateCommand(out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "validate",
+		Short: "Check with the service that the lock is still held, from within its command",
+		Long: `Call this from a command run by "lockstep lock". It asks the service, with a linearizable read,
+whether the grant is still held; for several locks, whether all are. If not, the exit code
+is 76. Pass the output to eval to update the variables. After a failure the output is a
+statement that fails, such as "(exit 76)".`,
+		Example: `  lockstep lock /deploy -- sh -c './prepare && lockstep validate && ./switch-over'`,
+		Args:    cli.ExactArgs(),
+	}
+	format := render.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		return control(cmd.Context(), out, jobsocket.Request{Do: jobsocket.Validate, Paths: namedPaths()}, *format)
+	}
+	return cmd
+}
+
+// control sends a request to the process that holds the lock and prints the state of the grants.
+func control(ctx context.Context, out cli.Output, q jobsocket.Request, format render.Format) error {
+	answer, err := jobsocket.Call(ctx, q)
+	if err != nil {
+		return err
+	}
+	if format != render.Table {
+		return render.Document(out.Stdout, format, answer)
+	}
+	words := make([]string, 0, 1+len(answer.And))
+	named := namedPaths()
+	for i, now := range append([]jobsocket.HeldLock{answer.HeldLock}, answer.And...) {
+		if len(named) > 0 { // after --reentrant, the command's locks may differ from the responder's
+			i = slices.Index(named, now.Path)
+			if i < 0 {
+				continue
+			}
+		}
+		suffix := jobsocket.VariableSuffix(i)
+		words = append(words,
+			fmt.Sprintf("LOCKSTEP_TOKEN%s=%v LOCKSTEP_FLOOR%s=%v LOCKSTEP_MODE%s=%s", suffix, now.Token, suffix, now.Floor, suffix, now.Mode))
+	}
+	_, err = fmt.Fprintln(out.Stdout, strings.Join(words, " "))
+	return err
+}

@@ -1,0 +1,77 @@
+package lockcmd
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/guard"
+)
+
+// electionPrefix is the path prefix of elections whose name does not begin with a slash.
+const electionPrefix = "/elections/"
+
+func electCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var f lockFlags
+	var as string
+	cmd := &cobra.Command{
+		Use:   "elect NAME [flags] -- CMD [ARGS...]",
+		Short: "Run a command on exactly one of several machines",
+		Long: `Start this on several machines: it runs CMD on one of them at a time, the leader. The others
+wait. When the leader's CMD ends or the leader is lost, the next machine runs its CMD.
+
+CMD is stopped before another machine can become the leader, as with "lockstep lock", and gets
+the same environment and exit codes. 76 means that this machine was the leader and lost the
+leadership. The leader holds the lock /elections/NAME, or NAME itself if it begins with a
+slash. While there is a leader, the value of that lock names it.
+
+On Linux with /proc, the daemons that CMD starts end with it, unless you set --kill-daemons=false.
+CMD must stay in the foreground: run "postgres", and not "pg_ctl start".`,
+		Example: `  lockstep elect scheduler -- ./scheduler --listen :8080
+  lockstep elect scheduler --as "$(hostname):8080" -- ./scheduler --listen :8080
+  lockstep get /elections/scheduler     # prints the leader
+  until lockstep elect scheduler -- ./scheduler; do sleep 1; done     # run again after losing the leadership`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			dash := cmd.ArgsLenAtDash()
+			switch {
+			case dash < 0 && len(args) > 1:
+				return cli.Usagef("lockstep elect: write -- before the command: lockstep elect %s -- %s ...", args[0], args[1])
+			case len(args) == 0 || dash == 0 || args[0] == "":
+				return cli.Usagef("lockstep elect: NAME is missing: %s", cmd.UseLine())
+			case dash < 0 || len(args) == dash:
+				return cli.Usagef("lockstep elect: CMD is missing: %s", cmd.UseLine())
+			case dash > 1:
+				return cli.Usagef("lockstep elect: unexpected argument %q: an election has one NAME", args[1])
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if as == "" {
+				return cli.Usagef("lockstep elect: --as is empty: give the name or address that others should see")
+			}
+			if len(as) > client.MaxValue {
+				return cli.Usagef("lockstep elect: --as has %d bytes: at most %d are allowed", len(as), client.MaxValue)
+			}
+			f.value = []byte(as)
+			path := args[0]
+			if !strings.HasPrefix(path, "/") {
+				path = electionPrefix + path
+			}
+			if err := cli.CheckPath("lockstep elect", path); err != nil {
+				return err
+			}
+			return runLocked(cmd.Context(), conn, out, []client.LockRequest{{Path: path}}, args[1:], f)
+		},
+	}
+	cmd.SetFlagErrorFunc(unknownFlag)
+	flags := cmd.Flags()
+	flags.StringVar(&as, "as", cli.ProcessName(), "name or address of this machine that others see while it is the leader")
+	flags.Lookup("as").DefValue = "HOST[PID]" // the man page must not name the machine that built it
+	flags.DurationVar(&f.ttl, "ttl", defaultTTL, "session TTL: the leader is replaced after this long without a heartbeat")
+	flags.DurationVar(&f.yield, "yield", defaultYield, "how long CMD may take to stop after the leadership is revoked")
+	flags.DurationVar(&f.delay, "delay", 0, "after a leader was lost, wait this long before the next one, so that its last writes can settle")
+	flags.BoolVar(&f.killDaemons, "kill-daemons", guard.CanKillDaemons(), killDaemonsUsage)
+	return cmd
+}

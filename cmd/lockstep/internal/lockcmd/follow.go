@@ -1,0 +1,71 @@
+package lockcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"lockstep/client"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/query"
+)
+
+// followValue prints the value of a lock, and then each change, until ctx ends.
+func followValue(ctx context.Context, conn *cli.Connector, out cli.Output, path string, flags *cli.ReadFlags) error {
+	ctx, stop := cli.UntilPipeCloses(ctx, out.Stdout)
+	defer stop()
+	c, err := conn.Open(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	reading, cancel := context.WithTimeout(ctx, conn.Timeout)
+	defer cancel()
+	lock, read, err := query.Lock(reading, c, path, flags.Options()...)
+	if err != nil {
+		return err
+	}
+	shown := lock.Value
+	if err := printChange(out, *flags.Format, path, shown); err != nil {
+		return err
+	}
+	for e, err := range cli.Watch(ctx, c, out, path, client.WatchExact(), client.WatchAfter(read.Position)) {
+		var value *client.Value
+		switch gap, isGap := errors.AsType[*client.CompactedError](err); {
+		case isGap:
+			out.Notef("%s; going on with the present value", render.WhyGap(gap))
+			if i := slices.IndexFunc(gap.Locks, func(l client.LockInfo) bool { return l.Path == path }); i >= 0 {
+				value = gap.Locks[i].Value
+			}
+		case err != nil:
+			return err
+		case e.Kind == client.EventValueSet:
+			value = e.Value
+		case e.Kind != client.EventValueCleared:
+			continue
+		}
+		if versionOf(value) == versionOf(shown) {
+			continue
+		}
+		shown = value
+		if err := printChange(out, *flags.Format, path, shown); err != nil {
+			return err
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func versionOf(value *client.Value) client.Version { return cmp.Or(value, &client.Value{}).Version }
+
+func printChange(out cli.Output, format render.Format, path string, value *client.Value) error {
+	switch {
+	case format != render.Table:
+		return render.Item(out.Stdout, format, lockValue{Path: path, Value: value})
+	case value == nil:
+		return printData(out.Stdout, []byte("\n"))
+	default:
+		return printData(out.Stdout, value.Data)
+	}
+}

@@ -1,0 +1,216 @@
+package lockcmd
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/jobsocket"
+	"lockstep/internal/configfile"
+	"lockstep/internal/prose"
+)
+
+// handleVariable names the handle that renew and release use if none is given.
+const handleVariable = "LOCKSTEP_HANDLE"
+
+// handlePrefix is the prefix of every handle.
+const handlePrefix = "lockstep1."
+
+// minHandleTTL is the shortest --ttl. A shorter lease could expire before the next step starts.
+const minHandleTTL = 3 * time.Second
+
+// handle lets a later process renew or release a lease. It contains the lease's secret.
+type handle struct {
+	Paths []string `json:"paths"`
+	// Cluster is the cluster that granted the lease. A held lock never moves to another one.
+	Cluster string         `json:"cluster"`
+	Secret  string         `json:"secret"`
+	Tokens  []client.Token `json:"tokens"`
+}
+
+func (h handle) String() string {
+	text, err := json.Marshal(h)
+	if err != nil {
+		panic("lockstep: a handle can always be encoded: " + err.Error())
+	}
+	return handlePrefix + base64.RawURLEncoding.EncodeToString(text)
+}
+
+func parseHandle(text string) (h handle, err error) {
+	encoded, found := strings.CutPrefix(strings.TrimSpace(text), handlePrefix)
+	data, err := base64.RawURLEncoding.DecodeString(encoded)
+	if err == nil {
+		err = json.Unmarshal(data, &h)
+	}
+	if !found || err != nil || len(h.Paths) == 0 || h.Secret == "" {
+		return h, cli.Usagef("lockstep: invalid or truncated handle: the output of lockstep acquire begins with %q", handlePrefix)
+	}
+	return h, nil
+}
+
+// findHandle returns the handle that the arguments name: @FILE, the handle itself, or nothing for the one in the
+// environment.
+func findHandle(out cli.Output, cmd *cobra.Command, args []string) (handle, error) {
+	text := os.Getenv(handleVariable)
+	if len(args) > 0 {
+		text = args[0]
+		if strings.HasPrefix(text, handlePrefix) {
+			out.Notef("all users of this machine can read this handle in the list of processes: set %s, or give @FILE instead", handleVariable)
+		}
+	}
+	if text == "" {
+		return handle{}, cli.Usagef("%s: the handle is missing: give @FILE, or set %s to what lockstep acquire printed",
+			cmd.CommandPath(), handleVariable)
+	}
+	if file, is := strings.CutPrefix(text, "@"); is {
+		content, err := os.ReadFile(file)
+		if err != nil {
+			return handle{}, cli.Usagef("%s: %v", cmd.CommandPath(), err)
+		}
+		text = string(content)
+	}
+	return parseHandle(text)
+}
+
+// acquired is the output of `lockstep acquire`.
+type acquired struct {
+	Handle string         `json:"handle"`
+	Locks  []acquiredLock `json:"locks"`
+	TTL    string         `json:"ttl"`
+}
+
+type acquiredLock struct {
+	Path  string       `json:"path"`
+	Mode  string       `json:"mode"`
+	Token client.Token `json:"token"`
+	Floor client.Token `json:"floor"`
+}
+
+func acquireCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var f lockFlags
+	var file string
+	var env bool
+	cmd := &cobra.Command{
+		Use:   "acquire PATH... [flags]",
+		Short: "Take locks for several steps of a pipeline, without a command",
+		Long: `Waits for the lock at PATH and prints a handle, or writes it to --file. Later steps, even on
+other machines, renew the lock or release it with this handle. The lock is held by a lease,
+which expires --ttl after it was acquired or last renewed.
+
+Use "lockstep lock" wherever one process can run everything: it stops the command if the lock is
+lost. With a handle, nothing stops a step, so check with "lockstep renew" before each step that
+needs the lock, and let resources check the token.
+
+Anyone who has the handle and permission to acquire the lock can release it. Keep the handle
+in a file or in ` + handleVariable + `, and out of command lines and logs.
+
+--env quotes a value if a shell needs that. After a failure it prints a statement that fails,
+such as "(exit 75)", so that eval fails, too.`,
+		Example: `  lockstep acquire /deploy --ttl 30m --file deploy.lock
+  lockstep renew @deploy.lock && ./deploy-next-part
+  lockstep release @deploy.lock
+  umask 077; lockstep acquire /deploy --ttl 30m --env > lock.env     # variables for later jobs`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return cli.Usagef("lockstep acquire: PATH is missing: %s", cmd.UseLine())
+			}
+			return nil
+		},
+	}
+	format := render.OutputFlag(cmd)
+	flags := cmd.Flags()
+	f.define(flags)
+	flags.DurationVar(&f.ttl, "ttl", 10*time.Minute, "the service frees the lock after this long, unless it is renewed")
+	flags.StringVar(&f.note, "note", "",
+		"text that others see while you hold the lock or wait for it (default: the job's URL in a CI system)")
+	flags.StringVar(&file, "file", "", "write the handle to this file, which only you can read, instead of printing it")
+	flags.BoolVar(&env, "env", false,
+		"print variables for a shell or a CI system: "+handleVariable+", LOCKSTEP_PATH, LOCKSTEP_TOKEN and LOCKSTEP_FLOOR")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		f.waitSet = cmd.Flags().Changed("wait")
+		f.yield = defaultYield
+		f.began = time.Now()
+		locks, err := lockRequests(out, cmd.CommandPath(), args)
+		if err == nil {
+			err = f.check()
+		}
+		if err != nil {
+			return err
+		}
+		if f.ttl < minHandleTTL {
+			return cli.Usagef("%s: --ttl %v is too short: want at least %v", cmd.CommandPath(), f.ttl, minHandleTTL)
+		}
+		if _, err := os.Stat(filepath.Dir(file)); err != nil { // better now than after a long wait
+			return cli.Usagef("%s: --file: %v", cmd.CommandPath(), err)
+		}
+		defer catchSIGPIPE()()
+		return runAcquire(cmd.Context(), conn, out, locks, f, func(got acquired) error {
+			if file != "" {
+				if err := writeSecret(file, got.Handle+"\n"); err != nil {
+					return err
+				}
+				got.Handle = "@" + file
+			}
+			return writeAcquired(out, *format, got, file != "", env)
+		})
+	}
+	return cmd
+}
+
+// writeSecret writes text to a file that only its owner can read. It replaces an existing file, which others may have open.
+func writeSecret(name, text string) error {
+	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() { // a pipe or a terminal
+		return os.WriteFile(name, []byte(text), 0o600)
+	}
+	return configfile.Write(name, []byte(text), 0o600)
+}
+
+func writeAcquired(out cli.Output, format render.Format, got acquired, inFile, env bool) error {
+	var text strings.Builder
+	switch {
+	case env:
+		fmt.Fprintf(&text, "%s=%s\n", handleVariable, prose.ShellQuote(got.Handle))
+		for i, l := range got.Locks {
+			suffix := jobsocket.VariableSuffix(i)
+			fmt.Fprintf(&text, "LOCKSTEP_PATH%s=%s\nLOCKSTEP_TOKEN%s=%v\nLOCKSTEP_FLOOR%s=%v\n",
+				suffix, prose.ShellQuote(l.Path), suffix, l.Token, suffix, l.Floor)
+		}
+	case format != render.Table:
+		return render.Document(out.Stdout, format, got)
+	case !inFile:
+		text.WriteString(got.Handle + "\n")
+	}
+	_, err := io.WriteString(out.Stdout, text.String())
+	return err
+}
+
+func renewCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	return &cobra.Command{
+		Use:   "renew [@FILE]",
+		Short: "Keep locks from lockstep acquire for another TTL",
+		Long: `Keeps the locks of a handle for another TTL. FILE contains the output of "lockstep acquire".
+Without an argument, ` + handleVariable + ` is used.
+
+Exit codes: 0 the locks are still held, 76 they were lost or are being revoked. After 76, stop the
+work and run "lockstep release" to free any remaining locks.`,
+		Example: `  lockstep renew @deploy.lock && ./next-step`,
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			h, err := findHandle(out, cmd, args)
+			if err != nil {
+				return err
+			}
+			return renewHandle(cmd.Context(), conn, out, h)
+		},
+	}
+}

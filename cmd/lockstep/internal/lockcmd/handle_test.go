@@ -1,0 +1,64 @@
+package lockcmd
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+// All users of a machine can read the arguments of its processes. Scripts that put a handle there go on working.
+func TestHandleInTheArgumentsIsNoticed(t *testing.T) {
+	h := handle{Paths: []string{"/a"}, Cluster: "dev", Secret: "0123456789abcdef", Tokens: []client.Token{7}}
+	file := filepath.Join(t.TempDir(), "handle")
+	require.NoError(t, writeSecret(file, h.String()+"\n"))
+	for _, c := range []struct {
+		name, variable string
+		args           []string
+		warns          bool
+	}{
+		{"in the arguments", "", []string{h.String()}, true},
+		{"in a file", "", []string{"@" + file}, false},
+		{"in the environment", h.String(), nil, false},
+		{"in a file that the environment names", "@" + file, nil, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Setenv(handleVariable, c.variable)
+			var stderr bytes.Buffer
+			out := cli.Output{Stderr: &stderr}
+			got, err := findHandle(out, renewCommand(nil, out), c.args)
+			require.NoError(t, err)
+			assert.Equal(t, h, got)
+			assert.Equal(t, c.warns, bytes.Contains(stderr.Bytes(), []byte(handleVariable)), stderr.String())
+			assert.NotContains(t, stderr.String(), h.String())
+		})
+	}
+}
+
+// A file that others can read may be there already.
+func TestOnlyTheOwnerCanReadAHandle(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "handle")
+	require.NoError(t, os.WriteFile(file, []byte("an older handle"), 0o600))
+	require.NoError(t, os.Chmod(file, 0o644))
+	others, err := os.Open(file)
+	require.NoError(t, err)
+	defer others.Close()
+	require.NoError(t, writeSecret(file, "a handle"))
+	info, err := os.Stat(file)
+	require.NoError(t, err)
+	assert.Equal(t, os.FileMode(0o600), info.Mode().Perm())
+	seen := make([]byte, 100)
+	n, err := others.Read(seen)
+	require.NoError(t, err)
+	assert.Equal(t, "an older handle", string(seen[:n]))
+	require.NoError(t, writeSecret(os.DevNull, "a handle"), "not every file can be replaced")
+	info, err = os.Stat(os.DevNull)
+	require.NoError(t, err)
+	assert.False(t, info.Mode().IsRegular())
+}

@@ -1,0 +1,97 @@
+package lockcmd
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
+	"lockstep/client/inspect"
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+// latestPollInterval is how often a request with --latest looks for a newer one.
+const latestPollInterval = 2 * time.Second
+
+// clientKind returns the tag by which requests with --latest recognize each other.
+func (f lockFlags) clientKind() string {
+	if f.latest {
+		return lockstepv1.ClientKindLockLatest
+	}
+	return ""
+}
+
+// cancelIfSuperseded cancels the wait when a newer request appears.
+func (w *waitMonitor) cancelIfSuperseded(ctx context.Context) {
+	for cli.Sleep(ctx, latestPollInterval) {
+		if _, err := w.checkCompetitors(ctx); err != nil {
+			w.cancel(err)
+			return
+		}
+	}
+}
+
+// awaitOlder waits, after the grant, until no older request with --latest is queued. This request may have overtaken them, and
+// they would run after it unless they see it and give up first.
+func (w *waitMonitor) awaitOlder(ctx context.Context) error {
+	if !w.quiet {
+		defer showProgress(w.out, 2*latestPollInterval, "waiting for an older request with --latest to give up")()
+	}
+	for {
+		older, err := w.checkCompetitors(ctx)
+		if err == nil && !older && ctx.Err() == nil {
+			return nil
+		}
+		if err == nil && ctx.Err() != nil {
+			err = errOlder
+		}
+		if err != nil {
+			return fmt.Errorf("releasing %s: %w", strings.Join(w.paths, ", "), err)
+		}
+		time.Sleep(latestPollInterval / 8)
+	}
+}
+
+// checkCompetitors examines the requests of the same principal for exactly the same locks that also have --latest. It reports whether
+// an older one waits. It returns an error if a newer one waits, or holds the locks.
+func (w *waitMonitor) checkCompetitors(ctx context.Context) (older bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, w.timeout)
+	defer cancel()
+	sessions := map[client.SessionID]client.SessionInfo{}
+	waits, holds := map[client.SessionID]int{}, map[client.SessionID]int{} // for how many of the locks
+	for _, path := range w.paths {
+		x, err := inspect.New(w.client).Explain(ctx, path, inspect.MaxExplained)
+		if err != nil {
+			return false, nil // assume that there is no other request
+		}
+		for _, s := range x.Sessions {
+			sessions[s.Session] = s
+		}
+		for _, q := range x.Waiters {
+			if 1+len(q.And) == len(w.paths) {
+				waits[q.Session]++
+			}
+		}
+		for _, g := range x.Lock.Holders {
+			if int(sessions[g.Session].Grants) == len(w.paths) {
+				holds[g.Session]++
+			}
+		}
+	}
+	own, known := sessions[w.ownID()]
+	for _, id := range slices.Sorted(maps.Keys(sessions)) {
+		s := sessions[id]
+		switch {
+		case !known || s.Principal != own.Principal || s.ClientKind != lockstepv1.ClientKindLockLatest:
+		case id > own.Session && max(waits[id], holds[id]) == len(w.paths):
+			return false, conflict{fmt.Errorf("%w: %s", errReplaced, s.Label)}
+		case id < own.Session && waits[id] == len(w.paths):
+			older = true
+		}
+	}
+	return older, nil
+}

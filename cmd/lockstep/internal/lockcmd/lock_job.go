@@ -1,0 +1,171 @@
+package lockcmd
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"lockstep/client"
+	"lockstep/client/members"
+	"lockstep/client/once"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/jobsocket"
+	"lockstep/cmd/lockstep/internal/lockedjob"
+)
+
+// job is one command under locks. Its phases are take, run and cleanUp.
+type job struct {
+	conn    *cli.Connector
+	out     cli.Output
+	flags   lockFlags
+	client  *client.Client
+	session *client.Session
+
+	// all is nil until the locks are granted. held has the same grants in the order of the command line, and numbers the
+	// numbers of their permits.
+	all     *client.Grants
+	held    []*client.Grant
+	numbers map[string]string
+	// revoked ends when the first lock is revoked. over is closed when all processes of the command are dead.
+	revoked context.Context
+	revoke  context.CancelFunc
+	over    chan struct{}
+	// tick is nil unless the job has started a tick.
+	tick *once.Run
+	// member is nil unless the job has joined a group.
+	member *members.Membership
+	// ended is set when the command has ended.
+	ended atomic.Bool
+
+	// acquireErr is the error of a failed acquire.
+	acquireErr error
+	// failed: the command has run, and not succeeded. delays: the locks were lost, and their lock delay is to follow.
+	failed, delays bool
+}
+
+// take acquires the locks, and the numbers of their permits. The command may run only if it returns nil.
+func (j *job) take(ctx context.Context, locks []client.LockRequest) error {
+	yield := client.WithYield(j.flags.yield+yieldSlack, j.yield)
+	j.all, j.acquireErr = acquire(ctx, j.conn, j.out, j.session.Cluster(), j.session, locks, j.flags, yield)
+	if j.acquireErr != nil {
+		return j.acquireErr
+	}
+	for _, l := range locks {
+		j.held = append(j.held, j.all.At(l.Path))
+	}
+	j.numbers, j.acquireErr = permitNumbers(ctx, j.out, j.session.Cluster(), j.all, locks, j.flags, yield)
+	if j.acquireErr != nil {
+		return j.acquireErr
+	}
+	if j.flags.joins {
+		return j.enterGroup(ctx)
+	}
+	if j.flags.value == nil {
+		return nil
+	}
+	_, err := j.held[0].SetValue(ctx, j.flags.value, client.UntilReleased())
+	return err
+}
+
+// yield is called for each lock that is revoked. It returns when the lock may be released.
+func (j *job) yield(ctx context.Context, g *client.Grant) {
+	if !j.ended.Load() { // afterwards the revocation is harmless, and cron would mail the message
+		printRevoker(j.out, g)
+	}
+	j.revoke()
+	select {
+	case <-j.over:
+	case <-ctx.Done():
+	}
+}
+
+// run runs the command, and returns the error that sets the exit code. requested are all locks that the command runs under, and
+// borrowed are those that an outer command holds.
+func (j *job) run(ctx context.Context, command lockedjob.Command, requested []client.LockRequest, borrowed map[string]jobsocket.HeldLock) error {
+	controls, err := jobsocket.Serve(sessionName(j.session.Cluster(), j.session.ID()), j.held...)
+	if err != nil {
+		j.out.Notef("the command cannot use lockstep convert and validate: %s", strings.ReplaceAll(err.Error(), "\n", "; "))
+	}
+	defer controls.Close()
+	controls.SetPermitNumbers(j.numbers)
+	state := heldLocks(j.all, j.numbers)
+	maps.Copy(state, borrowed)
+	command.Env = environment(append(lockVariables(requested, state),
+		jobsocket.Variable+"="+controls.Path(), fmt.Sprintf("%s=%d", sessionVariable, j.session.ID()))...)
+	if j.tick != nil {
+		command.Env = slices.DeleteFunc(command.Env, func(v string) bool { return strings.HasPrefix(v, tickVariable+"=") })
+		command.Env = append(command.Env, tickVariable+"="+j.flags.once.id)
+	}
+	command.Files, command.Scratch = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, controls.Dir()
+	window := j.session.TTL() - j.session.Grace()
+	if j.flags.hold > 0 {
+		window = min(window, j.flags.hold)
+	}
+	began, started := time.Now(), false
+	outcome, err := lockedjob.Run(command, j.all, lockedjob.Config{
+		Window: window, LossReason: func() string { return lossReason(j.session, j.all) }, Revoked: j.revoked.Done(), Yield: j.flags.yield,
+		Notef:   func(format string, args ...any) { j.out.Notef(format, args...) },
+		Started: func(has func(int, bool) bool) { started = true; controls.Admit(has) },
+	})
+	j.ended.Store(true)
+	j.failed = started && (outcome.Lost || outcome.Code != 0)
+	j.finishTick(ctx, started && !j.failed)
+	if outcome.Lost {
+		return j.lost(err)
+	}
+	if err != nil {
+		return err
+	}
+	if j.member != nil && !j.failed {
+		j.leaveGroup(ctx)
+	}
+	var interrupted error
+	if left := j.flags.minHold - time.Since(began); left > 0 {
+		interrupted = holdMinimum(ctx, j.out, j.all, left, j.revoked.Done())
+	}
+	switch {
+	case outcome.Signal != 0:
+		return cli.SignalError{Signal: outcome.Signal}
+	case interrupted != nil:
+		return interrupted
+	default:
+		return cli.ExitError(outcome.Code)
+	}
+}
+
+// lost ends a job whose locks were lost. neverRan is why the command has not started, or nil.
+func (j *job) lost(neverRan error) error {
+	if j.revoked.Err() == nil { // otherwise yield has printed the message, and the next holder is waiting
+		j.delays = j.flags.delay > 0
+		for _, g := range j.held {
+			printRevoker(j.out, g)
+		}
+	}
+	if neverRan != nil {
+		j.out.Notef("%v", neverRan)
+		return cli.ExitError(cli.ExitNotAcquired)
+	}
+	return cli.ExitError(cli.ExitLost)
+}
+
+// cleanUp releases the job's locks and ends its session, unless they must outlast the job.
+func (j *job) cleanUp(ctx context.Context) {
+	close(j.over)
+	if j.flags.persistent && j.all != nil {
+		keepOrRelease(ctx, j.out, j.session.Cluster(), j.all, j.failed)
+	}
+	switch {
+	case j.acquireErr != nil:
+		withdraw(j.out, j.session, j.acquireErr)
+	case j.delays: // a lock delay follows only if the session does not end gracefully
+		j.out.Notef("leaving the lock to expire; it then stays closed for %v (--delay), so that the command's last writes can settle",
+			j.flags.delay)
+	default:
+		cli.EndSession(j.out, j.session)
+	}
+}

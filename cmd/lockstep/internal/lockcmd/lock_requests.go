@@ -1,0 +1,89 @@
+package lockcmd
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/prose"
+)
+
+// lockRequests parses the paths to lock. Each may have a prefix with a mode or permits, such as "shared:". That is
+// unambiguous, because a path begins with a slash. Errors are prefixed with command.
+func lockRequests(out cli.Output, command string, args []string) ([]client.LockRequest, error) {
+	all := make([]client.LockRequest, len(args))
+	for i, arg := range args {
+		w, err := lockRequest(command, arg)
+		if err == nil {
+			err = cli.CheckPath(command, w.Path)
+		}
+		if err != nil {
+			return nil, err
+		}
+		all[i] = w
+	}
+	if problem, is := errors.AsType[*client.Error](client.CheckRequests(all)); is {
+		return nil, cli.Usagef("%s: %s", command, problem.Detail)
+	}
+	for i, w := range all {
+		if path, how := cutModeSuffix(args[i]); how != "" && w.Path == args[i] {
+			out.Notef("%s is the full name of this lock: the suffix %s is not a mode; "+
+				"to lock %s in that mode: %s; to silence this message, write the mode before the name, such as %s",
+				w.Path, how, path, prose.ShellQuote(how+":"+path), prose.ShellQuote("X:"+w.Path))
+		}
+	}
+	return all, nil
+}
+
+func lockRequest(command, arg string) (client.LockRequest, error) {
+	how, path, found := strings.Cut(arg, ":/")
+	if strings.HasPrefix(arg, "/") || !found {
+		return client.LockRequest{Path: arg}, nil
+	}
+	w, err := parseModePrefix(how)
+	if err != nil {
+		return w, err
+	}
+	if w.Mode == 0 && w.Permits == 0 {
+		return w, cli.Usagef("%s: %s: unknown mode %s: want IS, IX, S, SIX, X, or permits such as 2of5",
+			command, cli.Quote(arg), cli.Quote(how))
+	}
+	w.Path = "/" + path
+	return w, nil
+}
+
+// parseModePrefix parses a mode, or permits such as 2of5. It returns the zero request for any other string.
+func parseModePrefix(how string) (client.LockRequest, error) {
+	if mode, err := client.ParseMode(how); err == nil {
+		return client.LockRequest{Mode: mode}, nil
+	}
+	if n, of, counted := strings.Cut(how, "of"); counted && isNumber(n) && isNumber(of) {
+		n, of, err := parsePermits(n + "/" + of)
+		return client.LockRequest{Permits: n, Of: of}, err
+	}
+	return client.LockRequest{}, nil
+}
+
+// cutModeSuffix splits a path that ends in something like ":shared", which the user probably meant as a mode.
+func cutModeSuffix(arg string) (path, how string) {
+	i := strings.LastIndexByte(arg, ':')
+	if i < 0 || cli.CheckPath("", arg[:i]) != nil {
+		return arg, ""
+	}
+	if w, err := parseModePrefix(arg[i+1:]); err != nil || w.Mode == 0 && w.Permits == 0 {
+		return arg, ""
+	}
+	return arg[:i], arg[i+1:]
+}
+
+func isNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
+
+// parsePermits parses a number of permits and their total, such as 1/5.
+func parsePermits(s string) (n, of uint32, err error) {
+	if _, err := fmt.Sscanf(s+"\n", "%d/%d\n", &n, &of); err != nil || n == 0 || n > of {
+		return 0, 0, cli.Usagef("lockstep lock: permits %s: want a part of the total, such as 1/5", s)
+	}
+	return n, of, nil
+}

@@ -1,0 +1,73 @@
+package lockcmd
+
+import (
+	"cmp"
+	"os"
+	"strings"
+
+	"lockstep/api/lockpath"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/engine"
+)
+
+// linkVariable has the default of --link.
+const linkVariable = "LOCKSTEP_LINK"
+
+// ciJobTemplates has a template for each CI system: the job's URL, and who started it. The first template whose variables are
+// all set is used.
+var ciJobTemplates = []string{
+	"$CI_JOB_URL by $GITLAB_USER_LOGIN",
+	"$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/actions/runs/$GITHUB_RUN_ID by $GITHUB_ACTOR", // also Gitea and Forgejo
+	"$BUILDKITE_BUILD_URL",
+	"$CIRCLE_BUILD_URL",
+	"$TRAVIS_BUILD_WEB_URL",
+	"$DRONE_BUILD_LINK",
+	"$CI_PIPELINE_URL", // Woodpecker
+	"$SYSTEM_COLLECTIONURI$SYSTEM_TEAMPROJECT/_build/results?buildId=$BUILD_BUILDID", // Azure
+	"$BUILD_URL", // Jenkins
+}
+
+// ciJob describes the CI job that this process belongs to, or returns "".
+func ciJob(getenv func(string) string) string {
+	for _, p := range ciJobTemplates {
+		whole := true
+		text := os.Expand(p, func(name string) string {
+			value := getenv(name)
+			whole = whole && value != ""
+			return value
+		})
+		if whole {
+			return text
+		}
+	}
+	return ""
+}
+
+// jobLink returns the link for the locks, or "". It drops an invalid URL of a CI system, because the user has not asked for it.
+func (f lockFlags) jobLink(getenv func(string) string) string {
+	if given := cmp.Or(f.link, getenv(linkVariable)); given != "" {
+		return given
+	}
+	url, _, _ := strings.Cut(ciJob(getenv), " by ")
+	url = strings.ReplaceAll(url, " ", "%20") // the names of Azure's projects may have spaces
+	if lockpath.ValidateLink(url) != nil {
+		return ""
+	}
+	return url
+}
+
+// label returns the label of the session that requests the locks: the process's label, followed by the note.
+func (f lockFlags) label(command string) string {
+	l := cli.Label(command)
+	if f.latest {
+		l += " --latest"
+	}
+	note := strings.Join(strings.Fields(strings.ToValidUTF8(cmp.Or(f.note, ciJob(os.Getenv)), "?")), " ")
+	if note == "" {
+		return l
+	}
+	if limit := engine.MaxLabelBytes - len(l) - len(" ()"); len(note) > limit {
+		note = strings.ToValidUTF8(note[:limit-len("...")], "") + "..."
+	}
+	return l + " (" + note + ")"
+}

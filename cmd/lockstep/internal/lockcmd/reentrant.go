@@ -1,0 +1,133 @@
+package lockcmd
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strings"
+
+	"lockstep/api/lockpath"
+	"lockstep/client"
+	"lockstep/client/inspect"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/jobsocket"
+)
+
+// borrow returns, by path, the requested locks that an enclosing command already holds. The environment cannot prove that,
+// because daemons inherit it, so borrow asks the lockstep processes that hold the locks. It returns jobsocket.ErrOtherUser if
+// it lacks the permission.
+func borrow(ctx context.Context, conn *cli.Connector, locks []client.LockRequest, f lockFlags) (map[string]jobsocket.HeldLock, error) {
+	now, err := queryOuter(ctx, jobsocket.Request{})
+	if errors.Is(err, jobsocket.ErrOtherUser) {
+		return nil, err
+	}
+	if err != nil {
+		return nil, nil //nolint:nilerr // there is no enclosing command
+	}
+	borrowed, outers := map[string]jobsocket.HeldLock{}, 0
+	err = conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
+		for _, wanted := range locks {
+			owner, err := c.For(ctx, wanted.Path)
+			if err != nil {
+				return err
+			}
+			for i, outer := range now.Above {
+				if of := outer.Session[:strings.LastIndexByte(outer.Session, ':')+1]; !strings.HasPrefix(sessionName(owner, 0), of) {
+					continue // a lock of another cluster
+				}
+				held, err := covering(ctx, c, outer.Locks, f.withDefaults(wanted))
+				if err == nil && held != nil {
+					err = f.checkBorrow(*held, f.withDefaults(wanted))
+				}
+				if err != nil {
+					return err
+				}
+				if held != nil {
+					borrowed[wanted.Path], outers = *held, max(outers, i)
+					break
+				}
+			}
+		}
+		return nil
+	})
+	if err != nil || len(borrowed) == 0 {
+		return nil, err
+	}
+	// This process may become a daemon, and must not outlive the locks on which it relies.
+	now, err = queryOuter(ctx, jobsocket.Request{Keep: true, Outers: outers})
+	if err != nil || len(now.Above) <= outers {
+		return nil, nil //nolint:nilerr // it is a daemon already
+	}
+	return borrowed, nil
+}
+
+// queryOuter asks for the locks that this process runs under.
+func queryOuter(ctx context.Context, q jobsocket.Request) (jobsocket.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, socketTimeout)
+	defer cancel()
+	q.Do = jobsocket.Above
+	return jobsocket.Call(ctx, q)
+}
+
+// checkBorrow returns an error if a lock of an outer command cannot provide what the flags request.
+func (f lockFlags) checkBorrow(held jobsocket.HeldLock, wanted client.LockRequest) error {
+	switch {
+	case f.holdSet || f.persistent || f.minHold > 0 || f.delay > 0 || f.killDaemons:
+		return cli.Usagef("lockstep lock: an outer command holds %s, and decides how it ends: "+
+			"give --hold, --min-hold, --delay, --persistent and --kill-daemons to that command", held.Path)
+	case hasNumbers(wanted) && (held.Permits != wanted.Permits || held.Numbers == ""):
+		return cli.Usagef("lockstep lock: an outer command holds %s, but not with exactly the numbered permits that this one asks for: "+
+			"LOCKSTEP_PERMIT would be wrong; let both ask for the same permits, or pass a number on yourself", held.Path)
+	}
+	return nil
+}
+
+// withDefaults returns the request with the mode or the permits that the flags set for it.
+func (f lockFlags) withDefaults(r client.LockRequest) client.LockRequest {
+	if r.Mode != 0 || r.Permits != 0 {
+		return r
+	}
+	if n, of, err := parsePermits(f.permits); err == nil {
+		r.Permits, r.Of = n, of
+		return r
+	}
+	r.Mode = client.ModeExclusive
+	if f.shared {
+		r.Mode = client.ModeShared
+	}
+	if mode, err := client.ParseMode(f.mode); err == nil {
+		r.Mode = mode
+	}
+	return r
+}
+
+// covering returns a held lock that has all the rights of the wanted one, or nil. It may lie above the wanted one.
+func covering(ctx context.Context, c *client.Client, held []jobsocket.HeldLock, wanted client.LockRequest) (*jobsocket.HeldLock, error) {
+	for _, h := range held {
+		mode, err := client.ParseMode(h.Mode)
+		switch {
+		case h.Path == wanted.Path && wanted.Permits > 0 && h.Permits >= wanted.Permits:
+			return &h, nil
+		case h.Path == wanted.Path && err == nil && (mode == client.ModeExclusive || mode.Covers(wanted.Mode)):
+			return &h, nil
+		case !lockpath.IsAncestor(h.Path, wanted.Path) || err != nil:
+		case mode == client.ModeExclusive || mode == client.ModeShared && client.ModeShared.Covers(wanted.Mode):
+			x, err := inspect.New(c).Explain(ctx, h.Path, 1)
+			if err != nil || x.Rules.Hierarchy {
+				return &h, err
+			}
+		}
+	}
+	return nil, nil
+}
+
+// borrowedEnvironment returns the environment of a command that runs under borrowed locks alone.
+func borrowedEnvironment(locks []client.LockRequest, borrowed map[string]jobsocket.HeldLock) []string {
+	variables := lockVariables(locks, borrowed)
+	for _, name := range []string{jobsocket.Variable, sessionVariable} {
+		if value, set := os.LookupEnv(name); set {
+			variables = append(variables, name+"="+value)
+		}
+	}
+	return environment(variables...)
+}

@@ -1,0 +1,201 @@
+package lockcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/cmd/internal/render"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/cmd/lockstep/internal/subtree"
+	"lockstep/internal/prose"
+)
+
+// errWriteHeld is returned together with client.ErrHeld when a value could not be written.
+var errWriteHeld error = &cli.Error{
+	Text: "only the exclusive holder of a lock may write its value",
+	Code: cli.ExitNotAcquired,
+	Hint: "to wait for the lock and then write: lockstep lock PATH -- lockstep set PATH VALUE",
+}
+
+// lockValue is the output of `lockstep get` and `lockstep set`.
+type lockValue struct {
+	Path  string           `json:"path"`
+	Value *client.Value    `json:"value"`
+	Read  *client.ReadInfo `json:"read,omitempty"`
+}
+
+func getCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "get PATH",
+		SuggestFor: []string{"read", "kv", "cat"},
+		Short:      "Print the value stored with a lock",
+		Long: `Prints the value of the lock at PATH, whether the lock is held or not. The exit code is 1 if
+it has no value. -o json also prints the version, for "lockstep set --if-version".
+
+With --follow, it also prints each new value until you interrupt it, and an empty line for no
+value. With -o json each line is one object. It waits through outages, and says so on standard
+error. After a long one, it may skip to the present value.` + cli.StaleHelp,
+		Example: `  lockstep get /elections/scheduler
+  lockstep get /config/limit -o json | jq -r .value.version
+  lockstep get /config/limit --follow | while read -r limit; do ./apply "$limit"; done`,
+		Args:              cli.ExactArgs("PATH"),
+		ValidArgsFunction: cli.CompletePath(conn),
+	}
+	flags := cli.AddReadFlags(conn, cmd)
+	follow := cmd.Flags().BoolP("follow", "f", false, "keep running, and print each new value")
+	get := conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
+		lock, read, err := query.Lock(ctx, c, args[0], flags.Options()...)
+		if err != nil {
+			return err
+		}
+		answer := lockValue{Path: args[0], Value: lock.Value, Read: &read}
+		switch {
+		case *flags.Format != render.Table:
+			err = render.Document(out.Stdout, *flags.Format, answer)
+		case answer.Value != nil:
+			err = printData(out.Stdout, answer.Value.Data)
+		default:
+			out.Notef("%s has no value; to set one: lockstep set %s VALUE", args[0], prose.ShellQuote(args[0]))
+		}
+		if err == nil && answer.Value == nil {
+			return cli.ExitError(cli.ExitFailure)
+		}
+		return err
+	})
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *follow {
+			return followValue(cmd.Context(), conn, out, args[0], flags)
+		}
+		return get(cmd, args)
+	}
+	return cmd
+}
+
+// printData writes the value, and a newline if it does not end with one.
+func printData(w io.Writer, data []byte) error {
+	if cli.IsTerminal(w) { // programs get the raw value
+		data = []byte(prose.EscapeLines(string(data)))
+	}
+	if len(data) > 0 && data[len(data)-1] != '\n' {
+		data = append(data, '\n')
+	}
+	_, err := w.Write(data)
+	return err
+}
+
+type setFlags struct {
+	token, version uint64
+	untilReleased  bool
+	format         *render.Format
+}
+
+func setCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var f setFlags
+	var recursive recursiveFlags
+	cmd := &cobra.Command{
+		Use:        "set PATH VALUE",
+		SuggestFor: []string{"put", "write"},
+		Short:      "Write the value stored with a lock",
+		Long: `Writes a value of up to 4 KiB to the lock at PATH and prints its version. If VALUE is -, it is
+read from standard input, so that the process list does not show it. An empty VALUE clears
+the value.
+
+Anyone may write the value of a free lock. While the lock is held, only its exclusive holder
+may write, by its token. A command run by "lockstep lock PATH" uses its own token by default,
+also after "lockstep convert"; within a nested "lockstep lock" it needs --token. Once the lock
+is lost, the service refuses writes with that token.
+
+With an empty VALUE, --recursive also clears the values below PATH. It lists them first, and
+leaves those that change afterwards, and those of held locks. It goes on after a refusal, and
+prints the outcome for each value, also after Ctrl-C. --dry-run prints only the list.
+
+Exit codes: 75 nothing was written, because the lock is held or the value does not have the
+version given by --if-version; 76 the token's grant has ended. With --recursive: 75 a listed
+value was not cleared; 77 a right is missing.`,
+		Example: `  lockstep set /config/limit 100
+  lockstep set /config "" --recursive --dry-run
+  lockstep lock /deploy -- sh -c 'lockstep set /deploy "$(hostname)" --until-released; ./deploy.sh'
+  lockstep set /config/limit 200 --if-version "$(lockstep get /config/limit -o json | jq -r .value.version)"`,
+		Args:              recursive.args(cli.ExactArgs("PATH", "VALUE"), "PATH", "VALUE"),
+		ValidArgsFunction: cli.CompletePath(conn),
+	}
+	f.format = render.OutputFlag(cmd)
+	flags := cmd.Flags()
+	flags.Uint64Var(&f.token, "token", 0, "write as the holder with this token (default: the token of the lock that this command runs under)")
+	flags.Uint64Var(&f.version, "if-version", 0, "write only if the value has this version; 0: only if there is no value")
+	flags.BoolVar(&f.untilReleased, "until-released", false, "clear the value when the holder releases or loses the lock")
+	recursive.define(cmd, "with an empty VALUE: also clear the values below PATH")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if recursive.on {
+			if args[1] != "" {
+				return cli.Usagef(`lockstep set: --recursive only clears values: write "" as VALUE`)
+			}
+			return recursive.run(cmd.Context(), conn, out, args[0], *f.format, func(c *subtree.Change) error { return c.Clear(cmd.Context()) })
+		}
+		var options []client.ValueOption
+		if !flags.Changed("token") {
+			f.token = uint64(inheritedToken(cmd.Context(), args[0]))
+		}
+		if f.token != 0 {
+			options = append(options, client.ForToken(client.Token(f.token)))
+		}
+		if flags.Changed("if-version") {
+			options = append(options, client.IfVersion(client.Version(f.version)))
+		}
+		if f.untilReleased {
+			if f.token == 0 {
+				return cli.Usagef("lockstep set: --until-released needs a holder: give its --token, or call this from within `lockstep lock %s`",
+					args[0])
+			}
+			options = append(options, client.UntilReleased())
+		}
+		data := []byte(args[1])
+		if args[1] == "-" {
+			var err error
+			data, err = io.ReadAll(io.LimitReader(os.Stdin, client.MaxValue+1))
+			if err != nil {
+				return fmt.Errorf("reading the value: %w", err)
+			}
+		}
+		return setValue(cmd.Context(), conn, out, args[0], data, *f.format, options)
+	}
+	return cmd
+}
+
+func setValue(
+	ctx context.Context, conn *cli.Connector, out cli.Output, path string, data []byte, format render.Format, options []client.ValueOption,
+) error {
+	set := func(ctx context.Context, c *client.Cluster) error {
+		session, err := c.NewSession(ctx, client.WithLabel(cli.Label("set")))
+		if err != nil {
+			return err
+		}
+		defer cli.EndSession(out, session)
+		version, err := session.SetValue(ctx, path, data, options...)
+		if errors.Is(err, client.ErrHeld) {
+			err = fmt.Errorf("%w: %w", err, errWriteHeld)
+		}
+		if err != nil {
+			return err
+		}
+		if format == render.Table {
+			_, err = fmt.Fprintln(out.Stdout, version)
+			return err
+		}
+		answer := lockValue{Path: path}
+		if version != 0 {
+			answer.Value = &client.Value{Data: data, Version: version}
+		}
+		return render.Document(out.Stdout, format, answer)
+	}
+	return conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
+		return cli.AtOwner(ctx, c, path, func(owner *client.Cluster) error { return set(ctx, owner) })
+	})
+}

@@ -1,0 +1,92 @@
+package lockedjob
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestKilledGuardIsNamed(t *testing.T) {
+	var said []string
+	say := func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) }
+	r := runWith(t, validFor(t, time.Hour), Config{Window: time.Minute, Notef: say},
+		`trap 'kill -KILL $PPID' USR1; echo ready; while :; do sleep 0.05; done`)
+	r.ready(t)
+	require.NoError(t, syscall.Kill(os.Getpid(), syscall.SIGUSR1)) // Run forwards it once it knows that the command runs
+	assert.Equal(t, Outcome{Code: 137, Signal: syscall.SIGKILL, Lost: true}, <-r.outcome)
+	assert.Equal(t, []string{"the guard process of lockstep was killed, and the command with it"}, said)
+}
+
+// stoppable is a validity that stops whoever asks for it, after some more looks.
+type stoppable struct {
+	*fakeValidity
+	looks atomic.Pointer[chan struct{}]
+}
+
+func (s *stoppable) Held() bool {
+	if looks := s.looks.Load(); looks != nil {
+		<-*looks
+	}
+	return s.fakeValidity.Held()
+}
+
+// The guard process also knows an end of validity that came nearer, and kills the command if lockstep cannot.
+func TestGuardKnowsTheEndOfValidity(t *testing.T) {
+	validity := &stoppable{fakeValidity: validFor(t, time.Hour)}
+	r := run(t, validity, 8*time.Second, `trap '' TERM; echo $$; while :; do sleep 0.05; done`)
+	line, err := r.out.ReadString('\n')
+	require.NoError(t, err)
+	command, err := strconv.Atoi(strings.TrimSpace(line))
+	require.NoError(t, err)
+
+	looks := make(chan struct{})
+	validity.looks.Store(&looks)
+	validity.remains(4 * time.Second)
+	for range 3 { // the first look may have begun before, and the third one follows when the guard was told
+		looks <- struct{}{}
+	}
+	require.Eventually(t, func() bool { return !runs(command) }, 20*time.Second, time.Millisecond)
+	close(looks)
+	assert.True(t, (<-r.outcome).Lost)
+}
+
+// The command ends in time, but neither lockstep nor the guard gets any CPU time until its lock has ended.
+func TestOwnExitCodeCountsHoweverLate(t *testing.T) {
+	for name, end := range map[string]struct {
+		script string
+		want   Outcome
+	}{
+		"exit code": {"exit 7", Outcome{Code: 7}},
+		"signal":    {"kill -USR1 $$", Outcome{Code: 128 + int(syscall.SIGUSR1), Signal: syscall.SIGUSR1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var said []string
+			say := func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) }
+			validity := &stoppable{fakeValidity: validFor(t, time.Hour)}
+			r := runWith(t, validity, Config{Window: time.Minute, LossReason: func() string { return "time is up" }, Notef: say},
+				`echo $$ $PPID; kill -STOP $PPID; `+end.script)
+			line, err := r.out.ReadString('\n')
+			require.NoError(t, err)
+			var command, guard int
+			_, err = fmt.Sscan(line, &command, &guard)
+			require.NoError(t, err)
+			looks := make(chan struct{})
+			validity.looks.Store(&looks) // lockstep waits in its next look
+			require.Eventually(t, func() bool { return !runs(command) }, 20*time.Second, time.Millisecond)
+			validity.remains(-time.Second)
+			close(looks)
+			require.NoError(t, syscall.Kill(guard, syscall.SIGCONT))
+			assert.Equal(t, end.want, <-r.outcome)
+			require.Len(t, said, 1)
+			assert.Contains(t, said[0], "has ended by itself")
+		})
+	}
+}

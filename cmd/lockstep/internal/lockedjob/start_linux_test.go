@@ -1,0 +1,34 @@
+package lockedjob
+
+import (
+	"io"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/cmd/lockstep/internal/guard"
+)
+
+// The guard starts before the packages that it does not need, which cost most of a program's start. Go prints each
+// package that it initializes, in the guard as well.
+func TestGuardStartsBeforeTheProgram(t *testing.T) {
+	reader, writer, err := os.Pipe()
+	require.NoError(t, err)
+	defer reader.Close()
+	p, err := guard.Start(guard.Spec{
+		Path: "/bin/true", Args: []string{"true"}, Env: []string{"GODEBUG=inittrace=1"}, Files: [3]*os.File{os.Stdin, writer, writer},
+	}, time.Now().Add(time.Hour))
+	require.NoError(t, err)
+	require.NoError(t, writer.Close())
+	<-p.Ended()
+	printed, err := io.ReadAll(reader)
+	require.NoError(t, err)
+	assert.Contains(t, string(printed), "init os ")
+	for _, late := range []string{"reflect", "fmt", "regexp", "testing", "golang.org/x/sys/unix"} {
+		assert.NotContains(t, string(printed), "init "+late+" ", "%d packages start before the guard", strings.Count(string(printed), "init "))
+	}
+}

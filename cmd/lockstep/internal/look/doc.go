@@ -1,2 +1,0 @@
-// Package look has the commands that show locks, sessions and their history. None of them changes the cluster.
-package look

@@ -1,2 +1,0 @@
-// Package operate has the commands for operators: status, members, policies, access control, passwords, backups and benchmarks.
-package operate

@@ -1,0 +1,93 @@
+//go:build unix
+
+// Package livenodes finds the nodes of a cluster that still run, before somebody begins a new epoch without them.
+package livenodes
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/cmd/internal/version"
+	"lockstep/nodes/peers"
+	"lockstep/transport"
+	"lockstep/transport/authn"
+	"lockstep/transport/certs"
+	"lockstep/transport/quictcp"
+)
+
+// timeout bounds how long Find waits for answers.
+const timeout = 5 * time.Second
+
+// Node describes a running node that has the cluster's data.
+type Node struct {
+	// Term and Index identify its last log entry. Both are 0 if the node does not say.
+	Term, Index, Epoch uint64
+	// Refuses is the reason why the node refused to answer, or "".
+	Refuses string
+}
+
+// Find asks the nodes at the given addresses, by name, and returns those that run with data of the cluster. A node that
+// refuses to answer counts, too: only silence can mean that it is lost. The command names itself in the nodes' logs.
+// Without addresses, it needs no credentials.
+func Find(
+	ctx context.Context, command, cluster string, credentials func() (*certs.Credentials, error), addresses map[string]string,
+) (map[string]Node, error) {
+	if len(addresses) == 0 {
+		return make(map[string]Node), nil
+	}
+	own, err := credentials()
+	if err != nil {
+		return nil, err
+	}
+	network, err := quictcp.New(quictcp.DefaultConfig(transport.Auto), quictcp.Deps{Auth: authn.Fixed(own)})
+	if err != nil {
+		return nil, err
+	}
+	defer network.Close()
+	return ask(ctx, network, &lockstepv1.Hello{Cluster: cluster, FromNode: own.Node, Agent: version.Agent(command)}, addresses), nil
+}
+
+func ask(ctx context.Context, network transport.Network, hello *lockstepv1.Hello, addresses map[string]string) map[string]Node {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	run := make(map[string]Node)
+	for node, address := range addresses {
+		wg.Go(func() {
+			if found, runs := call(ctx, network, hello, node, address); runs {
+				mu.Lock()
+				defer mu.Unlock()
+				run[node] = found
+			}
+		})
+	}
+	wg.Wait()
+	return run
+}
+
+// call asks a node for its introduction, which it gives to anybody with a certificate of a node.
+func call(ctx context.Context, network transport.Network, from *lockstepv1.Hello, node, address string) (_ Node, runs bool) {
+	conn, err := network.Dial(ctx, address)
+	if err != nil {
+		return Node{Refuses: err.Error()}, errors.Is(err, transport.ErrRefused) || errors.Is(err, transport.ErrBusy)
+	}
+	defer conn.Close("only a call")
+	if conn.Peer().Node != node {
+		return Node{}, false
+	}
+	welcome, err := peers.SayHello(ctx, conn, transport.PurposeHeartbeat, &lockstepv1.Hello{
+		Kind: lockstepv1.Hello_KIND_PEER, Version: peers.Version, Cluster: from.GetCluster(), Agent: from.GetAgent(),
+		FromNode: from.GetFromNode(), ToNode: node, Introduction: new(lockstepv1.Introduction),
+	})
+	if err != nil {
+		return Node{Refuses: err.Error()}, true
+	}
+	said := welcome.GetIntroduction()
+	return Node{
+		Term: said.GetLastTerm(), Index: said.GetLastIndex(), Epoch: welcome.GetEpoch(), Refuses: welcome.GetProblem().GetDetail(),
+	}, welcome.GetCluster() == from.GetCluster() && welcome.GetClusterId() != ""
+}

@@ -1,0 +1,37 @@
+//go:build unix
+
+package livenodes
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/assert"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/nodestest"
+	"lockstep/transport/simnet"
+)
+
+// Whoever begins a new epoch beside a running majority splits the cluster. So any answer means that a node runs.
+func TestRefusalsAreSignsOfLife(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodestest.Start(t, nodestest.Config{})
+		defer c.Stop()
+		c.Leader()
+		c.Crash("n3")
+		addresses := map[string]string{"n1": c.Address("n1"), "n2": c.Address("n2"), "n3": c.Address("n3"), "n4": c.Address("n1")}
+		for who, identity := range map[string]simnet.Identity{
+			"a member": simnet.AsNode("n3"), "a client": {Principal: "ops"}, "a stranger": {Principal: "node/n3", Node: "n3", Untrusted: true},
+		} {
+			run := ask(t.Context(), c.Net().Host(who, identity), &lockstepv1.Hello{Cluster: nodestest.Name, FromNode: identity.Node}, addresses)
+			for _, node := range []string{"n1", "n2"} {
+				assert.Contains(t, run, node, who)
+				assert.Equal(t, who == "a member", run[node].Refuses == "", "%s: %+v", who, run[node])
+				assert.Equal(t, who == "a member", run[node].Index > 0, "%s: %+v", who, run[node])
+			}
+			assert.NotContains(t, run, "n3", "it is silent")
+			assert.Equal(t, who == "a stranger", run["n4"].Refuses != "", "another node answers there")
+		}
+	})
+}

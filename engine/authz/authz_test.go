@@ -1,0 +1,157 @@
+package authz
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"lockstep/api/lockpath"
+)
+
+func TestRules(t *testing.T) {
+	l := List{Rules: []Rule{
+		{"ops", "/", Admin},
+		{"audit", "/", Read},
+		{"team-a", "/team-a", Acquire},
+		{"team-a", "/shared/a", Read},
+		{"ci-*", "/builds", Acquire | Value},
+	}}
+	for _, c := range []struct {
+		principal string
+		verb      Verbs
+		path      string
+		may       bool
+	}{
+		{"ops", Admin, "/", true},
+		{"ops", Force, "/team-a/x", true},
+		{"audit", Read, "/team-a/x", true},
+		{"audit", Acquire, "/team-a/x", false},
+		{"team-a", Acquire, "/team-a", true},
+		{"team-a", Acquire, "/team-a/x/y", true},
+		{"team-a", Read, "/team-a/x", true},
+		{"team-a", Value, "/team-a/x", false},
+		{"team-a", Acquire, "/team-ab", false},
+		{"team-a", Acquire, "/team-a-b", false},
+		{"team-a", Acquire, "/", false},
+		{"team-a", Read, "/shared/a", true},
+		{"team-a", Read, "/shared", false},
+		{"team-ab", Read, "/team-a", false},
+		{"ci-7", Value, "/builds/1", true},
+		{"ci-", Value, "/builds/1", true},
+		{"ci", Value, "/builds/1", false},
+		{"nobody", Read, "/", false},
+	} {
+		assert.Equal(t, c.may, l.Of(c.principal).May(c.verb, c.path), "%s %v %s", c.principal, c.verb, c.path)
+	}
+	assert.False(t, l.Of("nobody").Some())
+	assert.True(t, l.Of("ops").Operator())
+	assert.False(t, l.Of("audit").Operator())
+	none := List{}
+	assert.True(t, none.Of("nobody").May(Admin, "/"), "without rules, everybody may do everything")
+	assert.True(t, none.Of("nobody").Some())
+}
+
+func TestListsThatSayNothingSensibleAreRefused(t *testing.T) {
+	name := func(string) string { return "" }
+	many := make([]Rule, MaxEntries+1)
+	for want, rules := range map[string][]Rule{
+		"":                {{"a", "/", Admin}, {"b", "/", Read}, {"a", "/x", Read}},
+		"at most 1024":    many,
+		"has no name":     {{"", "/", Admin}},
+		"only at the end": {{"a*b", "/", Admin}},
+		"no valid right":  {{"a", "/", 0}},
+		"names no valid":  {{"a", "/", 64}},
+		"does not start":  {{"a", "x", Read}},
+		"write one":       {{"a", "/x", Read}, {"a", "/x", Acquire}},
+		"not in order":    {{"b", "/x", Read}, {"a", "/x", Acquire}},
+	} {
+		l := List{Rules: rules}
+		if got := l.Check(name); want == "" {
+			assert.Empty(t, got)
+		} else {
+			assert.Contains(t, got, want)
+		}
+	}
+}
+
+func TestVerbsNameExactlyTheirMembers(t *testing.T) {
+	for v := Verbs(1); v <= all; v++ {
+		var want []string
+		for i, one := range []Verbs{Read, Acquire, Value, Force, Admin} {
+			if v&one != 0 {
+				want = append(want, []string{"read", "acquire", "value", "force", "admin"}[i])
+			}
+		}
+		assert.Equal(t, want, strings.Split(v.String(), ","))
+	}
+	assert.Equal(t, "read,unknown(64)", (Read | 64).String())
+}
+
+var (
+	names    = []string{"a", "ab", "b", "*", "a*", "ab*"}
+	prefixes = []string{"/", "/a", "/a-b", "/a/b", "/a/b/c", "/a0", "/b"}
+	paths    = []string{"/a", "/a/b", "/a/b/c", "/a/bc", "/a-b", "/a-b/c", "/a0", "/a0/x", "/b", "/b/a"}
+)
+
+func drawList(t *rapid.T) List {
+	l := List{}
+	for _, path := range prefixes {
+		for _, name := range names {
+			if rapid.IntRange(0, 9).Draw(t, "rule") == 0 {
+				l.Rules = append(l.Rules, Rule{name, path, Verbs(rapid.IntRange(1, int(all)).Draw(t, "verbs"))})
+			}
+		}
+	}
+	l.Sort()
+	return l
+}
+
+// The ranges contain exactly the paths that a principal may read.
+func TestProp_ReadableRangesEqualTheRules(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		l := drawList(t)
+		for _, principal := range []string{"a", "ab", "b", "c"} {
+			of := l.Of(principal)
+			for _, prefix := range prefixes {
+				spans := of.Readable(prefix)
+				for _, path := range paths {
+					within := 0
+					for i, s := range spans {
+						if s.From <= path && path < s.To {
+							within++
+						}
+						require.True(t, i == 0 || spans[i-1].To <= s.From, "in order, without overlaps")
+					}
+					require.Equal(t, of.May(Read, path) && lockpath.Contains(prefix, path), within == 1, "%s below %s: %v", path, prefix, spans)
+				}
+			}
+		}
+	})
+}
+
+// Without its idle rules, a list gives the same rights.
+func TestProp_IdleRulesGiveNothing(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		l := drawList(t)
+		less := List{}
+		idle := map[Rule]bool{}
+		for _, i := range l.Idle() {
+			idle[i.Rule] = true
+		}
+		for _, r := range l.Rules {
+			if !idle[r] {
+				less.Rules = append(less.Rules, r)
+			}
+		}
+		for _, principal := range []string{"a", "ab", "abc", "b"} {
+			for _, path := range append(paths, "/") {
+				for v := Read; v <= Admin; v <<= 1 {
+					require.Equal(t, l.Of(principal).May(v, path), less.Of(principal).May(v, path), "%s %v %s", principal, v, path)
+				}
+			}
+		}
+	})
+}

@@ -1,0 +1,157 @@
+package authz
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+const (
+	// MaxNetworks bounds the networks of a password.
+	MaxNetworks = 16
+	// MaxNoteBytes bounds the note of a password.
+	MaxNoteBytes = 256
+
+	idDigits = 12
+	// lastSecond is the end of the year 9999. JSON has no later times.
+	lastSecond = 253402300799
+)
+
+// Password lets whoever knows it act as a principal.
+//
+// The same type describes a change. With a Hash, the change issues a password. With Revoke, it removes the password that has
+// the ID. Otherwise it replaces that password's Expires and Networks.
+type Password struct {
+	// ID is the public part of the password: 12 hexadecimal digits.
+	ID string
+	// Hash is the SHA-256 of the whole password.
+	Hash      [32]byte
+	Principal string
+	Note      string
+	// Issued and Expires are in seconds since 1970. A password whose Expires is 0 does not expire.
+	Issued, Expires int64
+	// Networks lists the networks from which the password may be used, such as "10.0.0.0/8". Without any, it may be used from everywhere.
+	Networks []string
+	// Revoke is only set in a change.
+	Revoke bool
+}
+
+func (p *Password) hashed() bool { return p.Hash != [32]byte{} }
+
+// Expired reports whether the password has expired at a time in seconds since 1970.
+func (p *Password) Expired(now int64) bool { return p.Expires != 0 && now >= p.Expires }
+
+// UsableFrom reports whether the password may be used from an IP address, which may have a port.
+func (p *Password) UsableFrom(address string) bool {
+	if len(p.Networks) == 0 {
+		return true
+	}
+	withPort, err := netip.ParseAddrPort(address)
+	ip := withPort.Addr()
+	if err != nil {
+		ip, _ = netip.ParseAddr(address) // no network contains the zero address
+	}
+	ip = ip.Unmap().WithZone("")
+	return slices.ContainsFunc(p.Networks, func(text string) bool {
+		network, _ := netip.ParsePrefix(text)
+		return network.Contains(ip)
+	})
+}
+
+// Password returns the password with an ID, or nil. A nil list has none.
+func (l *List) Password(id string) *Password {
+	if l != nil {
+		if i, found := findPassword(l.Passwords, id); found {
+			return &l.Passwords[i]
+		}
+	}
+	return nil
+}
+
+func findPassword(in []Password, id string) (int, bool) {
+	return slices.BinarySearchFunc(in, id, func(p Password, id string) int { return strings.Compare(p.ID, id) })
+}
+
+// PasswordsAfter returns the passwords that the list has after some changes, or what is wrong with these.
+func (l *List) PasswordsAfter(changes []Password) (after []Password, wrong string) {
+	after = slices.Clone(l.Passwords)
+	for _, c := range changes {
+		switch i, found := findPassword(after, c.ID); {
+		case c.hashed() && found:
+			return nil, fmt.Sprintf("a password with the ID %s already exists: generate another one", c.ID)
+		case c.hashed() && len(after) >= MaxEntries:
+			return nil, fmt.Sprintf("there are %d passwords, and no more are allowed: revoke those that have expired", len(after))
+		case c.hashed():
+			after = slices.Insert(after, i, c)
+		case !found:
+			return nil, fmt.Sprintf("there is no password with the ID %s: `lockstep passwords` lists them", c.ID)
+		case c.Revoke:
+			after = slices.Delete(after, i, i+1)
+		default:
+			after[i].Expires, after[i].Networks = c.Expires, c.Networks
+		}
+	}
+	return after, ""
+}
+
+// Settled reports whether the list contains only complete passwords, as a stored list must, and no changes.
+func (l *List) Settled() bool {
+	return !slices.ContainsFunc(l.Passwords, func(p Password) bool { return !p.hashed() })
+}
+
+func (l *List) checkPasswords(checkName func(string) string) string {
+	if len(l.Passwords) > MaxEntries {
+		return fmt.Sprintf("there are %d passwords, at most %d are allowed", len(l.Passwords), MaxEntries)
+	}
+	for i := range l.Passwords {
+		p := &l.Passwords[i]
+		if what := cmp.Or(checkName(p.Principal), p.check(), p.checkLimits()); what != "" {
+			return what
+		}
+		if i > 0 && l.Passwords[i-1].ID >= p.ID {
+			return fmt.Sprintf("the password %s is listed twice or out of order", p.ID)
+		}
+	}
+	return ""
+}
+
+func (p *Password) check() string {
+	switch {
+	case len(p.ID) != idDigits || strings.Trim(p.ID, "0123456789abcdef") != "":
+		return fmt.Sprintf("the ID of a password must have %d hexadecimal digits", idDigits) // the text may be a secret
+	case len(p.Note) > MaxNoteBytes || !printable(p.Note):
+		return fmt.Sprintf("the note of a password must be one line of at most %d bytes", MaxNoteBytes)
+	case !p.hashed() && p.Principal == "" && p.Note == "":
+		return ""
+	case !p.hashed() || p.Revoke:
+		return "a new password needs a hash of 32 bytes, and a change of a password has only its ID and its limits"
+	case p.Principal == "" || strings.Contains(p.Principal, "*") || !printable(p.Principal):
+		return fmt.Sprintf("the principal is %q: a password is for one principal, so write its whole name", p.Principal)
+	case strings.HasPrefix(p.Principal, nodes):
+		return fmt.Sprintf("%q is the principal of a node, and nodes only use certificates: choose another name", p.Principal)
+	}
+	return ""
+}
+
+func printable(s string) bool {
+	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
+}
+
+func (p *Password) checkLimits() string {
+	if min(p.Issued, p.Expires) < 0 || max(p.Issued, p.Expires) > lastSecond {
+		return "the times of a password must be between the years 1970 and 9999"
+	}
+	if len(p.Networks) > MaxNetworks {
+		return fmt.Sprintf("the password has %d networks, at most %d are allowed: name wider ones", len(p.Networks), MaxNetworks)
+	}
+	for _, text := range p.Networks {
+		if network, err := netip.ParsePrefix(text); err != nil || network.Masked().String() != text || network.Addr().Is4In6() {
+			return fmt.Sprintf("the network is %.64q: write its first address and its length, such as 10.0.0.0/8 or fd00::/8", text)
+		}
+	}
+	return ""
+}

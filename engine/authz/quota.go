@@ -1,0 +1,179 @@
+package authz
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"lockstep/api/lockpath"
+)
+
+// Quota bounds what each principal that matches a pattern may use. A bound of 0 is unset: the quota with the next longest pattern decides.
+//
+// A quota with a Namespace and no Principal bounds the locks in use in a namespace, whoever uses them.
+// So it also counts values, lock delays, and persistent locks whose session has ended.
+type Quota struct {
+	Principal string
+	// Namespace is a first path segment such as "/orders", or "/" for every namespace without a quota of
+	// its own.
+	Namespace string
+	// Sessions, Locks and Waiters bound the open sessions of a principal, the locks that they hold, wait for
+	// or have left behind, and the requests that wait.
+	Sessions, Locks, Waiters uint32
+	// Watches and Requests bound the watches of a principal at each node, and its requests in a
+	// second at each node.
+	Watches, Requests uint32
+	// PriorityBelow bounds the priorities that a principal may ask for: they must be lower.
+	PriorityBelow uint32
+}
+
+// bounds returns the bounds for reading and writing.
+func (q *Quota) bounds() [6]*uint32 {
+	return [...]*uint32{&q.Sessions, &q.Locks, &q.Waiters, &q.Watches, &q.Requests, &q.PriorityBelow}
+}
+
+// Empty reports whether the quota bounds nothing.
+func (q Quota) Empty() bool { return q == Quota{Principal: q.Principal, Namespace: q.Namespace} }
+
+func (q Quota) compare(other Quota) int {
+	return cmp.Or(strings.Compare(q.Principal, other.Principal), strings.Compare(q.Namespace, other.Namespace))
+}
+
+// QuotaIn returns how many locks of a namespace may be in use; 0 if any number may.
+func (l *List) QuotaIn(namespace string) (locks uint32) {
+	for i := range l.Quotas {
+		switch l.Quotas[i].Namespace {
+		case namespace:
+			return l.Quotas[i].Locks
+		case lockpath.Root:
+			locks = l.Quotas[i].Locks
+		}
+	}
+	return locks
+}
+
+// QuotaOf returns the bounds for a principal. Each bound comes from the most specific quota that has
+// one: that of the name itself, or of the longest pattern.
+func (l *List) QuotaOf(principal string) Quota {
+	of := Quota{Principal: principal}
+	if l == nil || len(l.Quotas) == 0 {
+		return of
+	}
+	matching := slices.DeleteFunc(slices.Clone(l.Quotas), func(q Quota) bool { return q.Namespace != "" || !Matches(q.Principal, principal) })
+	slices.SortStableFunc(matching, func(a, b Quota) int {
+		return cmp.Or(-compareBool(a.Principal == principal, b.Principal == principal), cmp.Compare(len(b.Principal), len(a.Principal)))
+	})
+	for i := range matching {
+		for k, bound := range matching[i].bounds() {
+			if own := of.bounds()[k]; *own == 0 {
+				*own = *bound
+			}
+		}
+	}
+	return of
+}
+
+func compareBool(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	default:
+		return -1
+	}
+}
+
+// Revoked says that certificates are no longer accepted, although they have not expired.
+type Revoked struct {
+	// Principal is the name in the certificates. It may be empty if Serial names the certificate.
+	Principal string
+	// Serial is the serial number of one certificate, in hexadecimal digits. Without it, all
+	// certificates of the principal that were issued before Before are revoked.
+	Serial string
+	// Before is a time in seconds since 1970.
+	Before int64
+}
+
+func (r Revoked) compare(other Revoked) int {
+	return cmp.Or(strings.Compare(r.Principal, other.Principal), strings.Compare(r.Serial, other.Serial))
+}
+
+// Revokes returns the entry that revokes a certificate, if there is one. issued is in seconds since
+// 1970.
+func (l *List) Revokes(principal, serial string, issued int64) (by Revoked, revoked bool) {
+	i := slices.IndexFunc(l.Revoked, func(r Revoked) bool {
+		if r.Serial != "" {
+			return r.Serial == serial && (r.Principal == "" || r.Principal == principal)
+		}
+		return r.Principal == principal && issued < r.Before
+	})
+	if i < 0 {
+		return Revoked{}, false
+	}
+	return l.Revoked[i], true
+}
+
+const (
+	// maxSerial is the length of the longest serial number that X.509 allows, in hexadecimal digits.
+	maxSerial = 40
+	// nodes is the prefix of the principals of nodes.
+	nodes = "node/"
+)
+
+// OfNode reports whether the revocation names a node.
+func (r Revoked) OfNode() bool { return strings.HasPrefix(r.Principal, nodes) }
+
+func (l *List) checkQuotas(checkName func(string) string) string {
+	if len(l.Quotas) > MaxEntries {
+		return fmt.Sprintf("there are %d quotas, at most %d are allowed: use patterns", len(l.Quotas), MaxEntries)
+	}
+	for i, q := range l.Quotas {
+		if what := q.check(checkName); what != "" {
+			return what
+		}
+		if q.Empty() {
+			return fmt.Sprintf("the quota of %q sets no limit", q.Principal+q.Namespace)
+		}
+		if i > 0 && l.Quotas[i-1].compare(q) >= 0 {
+			return fmt.Sprintf("the quota of %q is listed twice or out of order", q.Principal+q.Namespace)
+		}
+	}
+	return ""
+}
+
+func (q Quota) check(checkName func(string) string) string {
+	if q.Namespace == "" {
+		return checkPattern(q.Principal, checkName)
+	}
+	if q.Principal != "" || q != (Quota{Namespace: q.Namespace, Locks: q.Locks}) {
+		return fmt.Sprintf("the quota of %s bounds more than locks: give other quotas to principals", q.Namespace)
+	}
+	if lockpath.ValidatePrefix(q.Namespace) != nil || lockpath.Namespace(q.Namespace) != q.Namespace {
+		return fmt.Sprintf("the quota of %q does not name a namespace: write a first path segment such as /orders, or / for all namespaces",
+			q.Namespace)
+	}
+	return ""
+}
+
+func (l *List) checkRevoked(checkName func(string) string) string {
+	if len(l.Revoked) > MaxEntries {
+		return fmt.Sprintf("there are %d revoked certificates, at most %d are allowed: remove those that have expired",
+			len(l.Revoked), MaxEntries)
+	}
+	for i, r := range l.Revoked {
+		switch {
+		case r.Serial == "" && (r.Principal == "" || r.Before <= 0):
+			return "a revocation names neither a certificate by its serial number nor a principal and a time"
+		case len(r.Serial) > maxSerial || strings.Trim(r.Serial, "0123456789abcdef") != "":
+			return fmt.Sprintf("the serial number is %q: want up to %d hexadecimal digits", r.Serial, maxSerial)
+		case i > 0 && l.Revoked[i-1].compare(r) >= 0:
+			return fmt.Sprintf("the revocation for %q is listed twice or out of order", r.Principal+r.Serial)
+		}
+		if what := checkName(r.Principal); what != "" {
+			return what
+		}
+	}
+	return ""
+}

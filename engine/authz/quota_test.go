@@ -1,0 +1,86 @@
+package authz
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestEachBoundComesFromTheMostSpecificQuota(t *testing.T) {
+	l := List{Quotas: []Quota{
+		{Principal: "*", Sessions: 1, Locks: 1, Requests: 1},
+		{Principal: "ci-*", Sessions: 2, Locks: 2},
+		{Principal: "ci-7", Sessions: 3},
+		{Principal: "ci-7*", Locks: 4, Watches: 4},
+	}}
+	assert.Equal(t, Quota{Principal: "x", Sessions: 1, Locks: 1, Requests: 1}, l.QuotaOf("x"))
+	assert.Equal(t, Quota{Principal: "ci-1", Sessions: 2, Locks: 2, Requests: 1}, l.QuotaOf("ci-1"))
+	assert.Equal(t, Quota{Principal: "ci-7", Sessions: 3, Locks: 4, Watches: 4, Requests: 1}, l.QuotaOf("ci-7"))
+	assert.Equal(t, Quota{Principal: "ci-7"}, (*List)(nil).QuotaOf("ci-7"))
+}
+
+func TestPrincipalsSeeTheirOwnEntries(t *testing.T) {
+	l := List{
+		Rules: []Rule{{"a", "/a", Acquire}, {"b", "/b", Acquire}},
+		Quotas: []Quota{
+			{Namespace: "/a", Locks: 1},
+			{Namespace: "/b", Locks: 1},
+			{Principal: "*", Locks: 1},
+			{Principal: "a", Locks: 2},
+			{Principal: "b", Locks: 2},
+		},
+		Revoked: []Revoked{{Principal: "b", Before: 1}},
+	}
+	assert.Equal(t, List{Rules: l.Rules[:1], Quotas: []Quota{l.Quotas[0], l.Quotas[2], l.Quotas[3]}}, l.Own("a"))
+}
+
+func TestNamespacesHaveQuotas(t *testing.T) {
+	l := List{Quotas: []Quota{{Namespace: "/", Locks: 7}, {Namespace: "/a", Locks: 3}, {Principal: "*", Locks: 9}}}
+	assert.EqualValues(t, 3, l.QuotaIn("/a"))
+	assert.EqualValues(t, 7, l.QuotaIn("/b"))
+	assert.EqualValues(t, 9, l.QuotaOf("x").Locks)
+	assert.EqualValues(t, 0, (&List{Quotas: l.Quotas[1:]}).QuotaIn("/b"))
+}
+
+func TestRevokedCertificates(t *testing.T) {
+	l := List{Revoked: []Revoked{{Serial: "aa"}, {Principal: "ann", Before: 100}, {Principal: "bob", Serial: "b0"}}}
+	for _, c := range []struct {
+		principal, serial string
+		issued            int64
+		revoked           bool
+	}{
+		{"ann", "1", 99, true},
+		{"ann", "1", 100, false},
+		{"bob", "1", 99, false},
+		{"bob", "b0", 200, true},
+		{"ann", "b0", 200, false},
+		{"bob", "aa", 200, true},
+	} {
+		_, revoked := l.Revokes(c.principal, c.serial, c.issued)
+		assert.Equal(t, c.revoked, revoked, "%+v", c)
+	}
+}
+
+func TestQuotasAndRevocationsThatCannotBeMeantAreRefused(t *testing.T) {
+	fine := func(string) string { return "" }
+	for want, l := range map[string]List{
+		"": {Quotas: []Quota{{Principal: "*", Locks: 1}}, Revoked: []Revoked{
+			{Serial: "1f"}, {Principal: "a", Before: 1}, {Principal: "node/n1", Before: 1},
+		}},
+		"bounds more than locks":    {Quotas: []Quota{{Namespace: "/a", Sessions: 1}}},
+		"does not name a namespace": {Quotas: []Quota{{Namespace: "/a/b", Locks: 1}}},
+		"sets no limit":             {Quotas: []Quota{{Principal: "a"}}},
+		"is listed twice":           {Quotas: []Quota{{Principal: "a", Locks: 1}, {Principal: "a", Locks: 2}}},
+		"a * is allowed only":       {Quotas: []Quota{{Principal: "a*b", Locks: 1}}},
+		"names neither":             {Revoked: []Revoked{{Principal: "a"}}},
+		"40 hexadecimal digits":     {Revoked: []Revoked{{Serial: "xyz"}}},
+		"twice or out of order":     {Revoked: []Revoked{{Principal: "a", Before: 1}, {Principal: "a", Before: 2}}},
+		"at most 1024 are allowe":   {Quotas: make([]Quota, MaxEntries+1)},
+	} {
+		if got := l.Check(fine); want == "" {
+			assert.Empty(t, got)
+		} else {
+			assert.Contains(t, got, want)
+		}
+	}
+}

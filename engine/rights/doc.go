@@ -1,3 +1,0 @@
-// Package rights decides what a principal may do at a path. It knows nothing of locks or sessions,
-// so that the engine, the nodes and the command line can share its answers.
-package rights

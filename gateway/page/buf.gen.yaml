@@ -1,7 +1,0 @@
-# The types of the API's JSON. They only serve to check the page, and are not committed.
-version: v2
-clean: true
-plugins:
-  - local: gateway/page/node_modules/.bin/protoc-gen-es
-    out: gateway/page/src/gen
-    opt: target=dts,json_types=true

@@ -1,0 +1,7 @@
+# The types of the API's JSON. They only serve to check the page, and are not committed.
+version: v2
+clean: true
+plugins:
+  - local: gateway/webui/node_modules/.bin/protoc-gen-es
+    out: gateway/webui/src/gen
+    opt: target=dts,json_types=true

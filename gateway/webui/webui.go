@@ -1,0 +1,87 @@
+package webui
+
+import (
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	_ "embed"
+	"encoding/base64"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+)
+
+//go:embed index.html
+var document []byte
+
+// policy is the content security policy. It allows the page's own script and style, and requests to its own origin.
+var policy = sync.OnceValue(func() string {
+	return strings.Join([]string{
+		"default-src 'none'", "script-src " + hashOf("script"), "style-src " + hashOf("style"), "connect-src 'self'", "img-src data:",
+		"base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'", "require-trusted-types-for 'script'", "trusted-types 'none'",
+	}, "; ")
+})
+
+// hashOf returns the source expression that allows the first element with this tag.
+func hashOf(tag string) string {
+	_, rest, _ := bytes.Cut(document, []byte("<"+tag+">"))
+	content, _, _ := bytes.Cut(rest, []byte("</"+tag+">"))
+	sum := sha256.Sum256(content)
+	return "'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
+}
+
+var compressed = sync.OnceValue(func() []byte {
+	var b bytes.Buffer
+	w := gzip.NewWriter(&b)
+	_, _ = w.Write(document) // a buffer never fails
+	_ = w.Close()
+	return b.Bytes()
+})
+
+// Requested reports whether a request asks for the page.
+func Requested(r *http.Request) bool {
+	return r.URL.Path == "/" && (r.Method == http.MethodGet || r.Method == http.MethodHead)
+}
+
+// Serve responds with the page, which contains nothing about a cluster. It may be called from any goroutine.
+func Serve(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	h.Set("Content-Type", "text/html; charset=utf-8")
+	h.Set("Content-Security-Policy", policy())
+	h.Set("Cross-Origin-Opener-Policy", "same-origin")
+	h.Set("Referrer-Policy", "same-origin")
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Cache-Control", "no-cache")
+	h.Set("Vary", "Accept-Encoding")
+	body := document
+	if acceptsGzip(r) {
+		h.Set("Content-Encoding", "gzip")
+		body = compressed()
+	}
+	h.Set("Content-Length", strconv.Itoa(len(body)))
+	_, _ = w.Write(body) // fails only if the client is gone
+}
+
+// acceptsGzip understands only codings without a weight, which is how browsers list them.
+func acceptsGzip(r *http.Request) bool {
+	for coding := range strings.SplitSeq(r.Header.Get("Accept-Encoding"), ",") {
+		if strings.TrimSpace(coding) == "gzip" {
+			return true
+		}
+	}
+	return false
+}
+
+// Calls reports whether the page uses the method with this URL path.
+func Calls(path string) bool {
+	switch strings.TrimPrefix(path, "/lockstep.v1.") {
+	case "ClusterService/GetACL", "ClusterService/GetCluster", "ClusterService/GetRoutes", "ClusterService/ListMembers",
+		"LockService/Explain", "LockService/GetWaitGraph", "LockService/ListDeadlocks", "LockService/ListHistory", "LockService/ListLocks",
+		"LockService/Revoke", "LockService/Watch",
+		"SessionService/EndSession", "SessionService/ListSessions", "SessionService/OpenSession":
+		return true
+	default:
+		return false
+	}
+}

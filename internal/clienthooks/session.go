@@ -1,0 +1,35 @@
+package clienthooks
+
+// Credential identifies a session and contains the secret that binds it to a connection.
+type Credential struct {
+	Session uint64 `json:"session"`
+	Secret  []byte `json:"secret"`
+	// Cluster is empty without a federation.
+	Cluster string `json:"cluster,omitempty"`
+}
+
+// SessionHooks lets fault injection reach into a session.
+type SessionHooks interface {
+	Credential() Credential
+	Abandon()
+}
+
+// SessionHandle is embedded in client.Session. Its only method is unexported, so it adds nothing
+// to the public API.
+type SessionHandle struct{ hooks SessionHooks }
+
+// NewSessionHandle returns a handle that holds hooks.
+func NewSessionHandle(hooks SessionHooks) SessionHandle { return SessionHandle{hooks} }
+
+func (h *SessionHandle) sessionHooks() SessionHooks { return h.hooks }
+
+// Session is a type that embeds a [SessionHandle].
+type Session interface{ sessionHooks() SessionHooks }
+
+var _ Session = (*SessionHandle)(nil)
+
+// CredentialOf returns the session's credential.
+func CredentialOf(s Session) Credential { return s.sessionHooks().Credential() }
+
+// Abandon invalidates the session and stops its heartbeats without notifying the service.
+func Abandon(s Session) { s.sessionHooks().Abandon() }

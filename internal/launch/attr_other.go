@@ -1,8 +1,0 @@
-//go:build unix && !linux
-
-package launch
-
-import "syscall"
-
-// Only Linux can end a child together with its parent.
-func attributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

@@ -1,0 +1,104 @@
+package localcluster
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"time"
+
+	"lockstep/transport"
+	"lockstep/transport/authn"
+	"lockstep/transport/certs"
+	"lockstep/transport/certs/pki"
+	"lockstep/transport/clocks/system"
+	"lockstep/transport/quictcp"
+)
+
+// Principal is the principal of the clients of a development cluster.
+const Principal = "operator"
+
+// renewBefore is how long before a certificate expires the next start renews it.
+const renewBefore = 60 * 24 * time.Hour
+
+// certify issues the certificates that are missing: the authority's, one for each node, and one for
+// clients. It renews those that expire soon.
+func (l Layout) certify(p *Plan) error {
+	now := system.Clocks().Wall()
+	if missing(filepath.Join(l.PKI(), pki.CAFile)) {
+		if err := pki.Init(l.PKI(), p.Cluster, certs.Validity{Now: now, For: pki.AuthorityValidity}); err != nil {
+			return fmt.Errorf("create the certificate authority: %w", err)
+		}
+	}
+	authority, err := pki.Authority(l.PKI())
+	if err != nil {
+		return err
+	}
+	leaf := certs.Validity{Now: now, For: pki.LeafValidity}
+	for _, m := range p.Members {
+		if file := filepath.Join(l.NodeDir(m.Node), pki.NodeFile); !missing(file) {
+			if err := renew(authority, file, leaf); err != nil {
+				return err
+			}
+			continue
+		}
+		host, _, err := net.SplitHostPort(m.Address)
+		if err != nil {
+			return err
+		}
+		if err := pki.IssueNode(authority, l.NodeDir(m.Node), m.Node, []string{host, "localhost"}, leaf); err != nil {
+			return fmt.Errorf("issue the certificate of %s: %w", m.Node, err)
+		}
+	}
+	if file := filepath.Join(l.ClientDir(), pki.ClientFile); !missing(file) {
+		return renew(authority, file, leaf)
+	}
+	if err := pki.IssueClient(authority, l.ClientDir(), Principal, leaf); err != nil {
+		return fmt.Errorf("issue the certificate for clients: %w", err)
+	}
+	return nil
+}
+
+// Credentials returns the credentials of the cluster's clients.
+func (l Layout) Credentials() (*certs.Credentials, error) {
+	var files [3][]byte
+	for i, name := range []string{pki.CAFile, pki.ClientFile, pki.ClientKeyFile} {
+		var err error
+		files[i], err = os.ReadFile(filepath.Join(l.ClientDir(), name))
+		if err != nil {
+			return nil, err
+		}
+	}
+	return certs.Load(files[0], certs.Pair{Cert: files[1], Key: files[2]}, system.Clocks().Wall)
+}
+
+// Network returns a network with the certificate of the cluster's clients. It sends from the address
+// from, or from any if that is empty. The caller must close it.
+func (l Layout) Network(from string, via transport.Name) (*quictcp.Network, error) {
+	own, err := l.Credentials()
+	if err != nil {
+		return nil, err
+	}
+	cfg := quictcp.DefaultConfig(via)
+	cfg.QUIC.DialFrom = from
+	return quictcp.New(cfg, quictcp.Deps{Auth: authn.Fixed(own)})
+}
+
+// renew renews the certificate in a file if it expires soon.
+func renew(authority *certs.Authority, file string, validity certs.Validity) error {
+	dir := filepath.Dir(file)
+	old, err := pki.Certificate(file)
+	if err == nil && old.NotAfter.Before(validity.Now.Add(renewBefore)) {
+		_, err = pki.Renew(authority, dir, validity)
+	}
+	if err != nil {
+		return fmt.Errorf("renew the certificates in %s: %w", dir, err)
+	}
+	return nil
+}
+
+func missing(file string) bool {
+	_, err := os.Stat(file)
+	return errors.Is(err, os.ErrNotExist)
+}

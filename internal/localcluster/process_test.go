@@ -1,0 +1,41 @@
+//go:build unix
+
+package localcluster
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// run runs a script and returns its output and exit code.
+func run(t *testing.T, script string, input ...string) (lines []string, code int) {
+	t.Helper()
+	path, err := exec.LookPath("sh")
+	require.NoError(t, err)
+	p, err := StartProcess(Command{Path: path, Args: []string{"-c", script}, Env: []string{"A=1", "A=2"}, Line: func(line []byte) {
+		lines = append(lines, string(line))
+	}})
+	require.NoError(t, err)
+	t.Cleanup(p.Kill)
+	for _, text := range input {
+		p.Send([]byte(text))
+	}
+	<-p.Ended()
+	return lines, p.Code()
+}
+
+func TestLinesStayWhole(t *testing.T) {
+	long := strings.Repeat("x", 300<<10)
+	lines, code := run(t, `printf on; printf 'e\ntwo\n' >&2; read long; echo "$long"; printf $A; exit 3`, long, "\n")
+	assert.Equal(t, []string{"one\n", "two\n", long + "\n", "2"}, lines)
+	assert.Equal(t, 3, code)
+}
+
+func TestSendDoesNotWait(t *testing.T) {
+	_, code := run(t, "kill -9 $$", strings.Repeat("x", 1<<20), "y")
+	assert.Equal(t, 128+9, code)
+}

@@ -1,0 +1,43 @@
+package fairshare_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"lockstep/nodes/fairshare"
+)
+
+// A step is a principal and the name of an item, or "-" to forget all. One principal has room for three items, and all for five.
+func TestCache(t *testing.T) {
+	const item = 256 // an empty one
+	for name, c := range map[string]struct{ steps, kept string }{
+		"each has its own names":          {"a1 b1 b2", "a1 b1 b2"},
+		"the oldest goes":                 {"b1 a1 a2 a3 a4", "a2 a3 a4 b1"},
+		"a repetition takes no room":      {"a1 a2 a2 a2 a3", "a1 a2 a3"},
+		"who has most makes room":         {"a1 b1 b2 b3 c1 c2", "a1 b2 b3 c1 c2"},
+		"the name decides between equals": {"c1 c2 b1 b2 a1 a2", "a2 b1 b2 c1 c2"},
+		"forgetting makes room":           {"c- a1 a2 a3 b1 b2 a- c1 c2 c3", "b1 b2 c1 c2 c3"},
+		"a large item displaces several":  {"a1 a2 a3 aL", "a3 aL"},
+		"a huge item harms nobody else":   {"b1 aH a1", "a1 b1"},
+	} {
+		cache := fairshare.NewCache[string](3*item, 5*item)
+		for step := range strings.FieldsSeq(c.steps) {
+			if step[1] == '-' {
+				cache.Forget(step[:1])
+			} else {
+				cache.Put(step[:1], step[1:], step, map[byte]int{'L': item, 'H': 9 * item}[step[1]])
+			}
+		}
+		var kept []string
+		for _, principal := range "abc" {
+			for _, name := range "1234LH" {
+				if step, found := cache.Get(string(principal), string(name)); found {
+					kept = append(kept, step)
+				}
+			}
+		}
+		assert.Equal(t, c.kept, strings.Join(kept, " "), name)
+	}
+}

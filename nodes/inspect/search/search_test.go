@@ -1,0 +1,256 @@
+package search
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/engine/authz"
+	"lockstep/nodes/inspect/attempts"
+)
+
+// hosts maps the label of each test client to its host.
+var hosts = map[string]string{
+	"ann@Desk[17] make build":               "Desk",
+	"build-7[2] lock":                       "build-7",
+	"curl/8.5 at 10.0.0.7":                  "10.0.0.7",
+	"python desk.py, pid 7 on ΟΔΟΣ":         "ΟΔΟΣ",
+	"redis 10.0.0.8 ann":                    "10.0.0.8",
+	"Terraform of ann@build-9 at 10.0.0.10": "build-9",
+	"nightly build":                         "",
+	"":                                      "",
+}
+
+// byNumber derives what the leader knows from the number of a session.
+type byNumber struct{}
+
+func (byNumber) Heard(id engine.SessionID) time.Duration { return time.Duration(id%3) * time.Second }
+
+func (byNumber) Connection(id engine.SessionID, _ string) (string, float64) {
+	return fmt.Sprintf("192.0.2.%d:1", id), float64(id%4) / 2
+}
+
+type bed struct {
+	*engine.Engine
+	now engine.LogTime
+}
+
+func newBed() *bed {
+	b := &bed{Engine: engine.New(engine.DefaultConfig(1)), now: 1}
+	b.do(&engine.BecomeLeader{Node: "n1", Term: 1})
+	return b
+}
+
+func (b *bed) do(c engine.Command) engine.Result {
+	return b.Apply(engine.Entry{Index: b.Index() + 1, Term: 1, Batch: engine.Batch{Time: b.now, Commands: []engine.Command{c}}}).Results[0]
+}
+
+func (b *bed) secret() [32]byte { return sha256.Sum256(fmt.Append(nil, b.Index())) }
+
+func (b *bed) open(principal, label string) {
+	b.do(&engine.OpenSession{
+		SecretHash: b.secret(), TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal, Label: label, Host: hosts[label],
+	})
+}
+
+func (b *bed) header(id engine.SessionID) engine.Request {
+	s, _ := b.Session(id)
+	return engine.Request{Session: id, Sequence: s.LastSequence + 1, AckedThrough: s.LastSequence}
+}
+
+func (b *bed) searcher(principal string) *Searcher {
+	return &Searcher{View: b.View().For(principal), Now: b.now, Leader: byNumber{}, Step: func() {}}
+}
+
+func oneOf[T any](t *rapid.T, items ...T) T { return rapid.SampledFrom(items).Draw(t, "choice") }
+
+func drawSearcher(t *rapid.T) *Searcher {
+	var labels []string
+	for label := range hosts {
+		labels = append(labels, label)
+	}
+	slices.Sort(labels)
+	b, refused := newBed(), map[string]attempts.Counts{}
+	for range 4 {
+		b.open("root", oneOf(t, labels...))
+	}
+	require.IsType(t, &engine.Done{}, b.do(&engine.SetACL{Request: b.header(1), List: authz.List{Rules: []authz.Rule{
+		{Principal: "root", Path: "/", Verbs: authz.Admin | authz.Acquire}, {Principal: "ann", Path: "/a", Verbs: authz.Acquire},
+	}}}))
+	b.do(&engine.SetRules{Request: b.header(1), Path: "/a", Hierarchy: engine.On, Policy: engine.Random})
+	for i := range 40 {
+		b.now += engine.LogTime(oneOf(t, 0, 200*time.Millisecond))
+		path := oneOf(t, "/a", "/a-b", "/Build") + oneOf(t, "/1", "/2", "/3/Desk", "/3", "/οδος", "/7")
+		mode := oneOf(t, engine.Shared, engine.Exclusive)
+		refused[path] = oneOf(t, attempts.Counts{}, attempts.Counts{Refused: 3}, attempts.Counts{Refused: 1, RefusedSince: b.now})
+		if id := oneOf[engine.SessionID](t, 0, 0, 0, 1, 2, 3, 4); id != 0 {
+			b.do(&engine.Acquire{Request: b.header(id), Owner: engine.OwnerID(i + 1), Path: path, Mode: mode, Wait: engine.WaitForever})
+			continue
+		}
+		label := oneOf(t, labels...)
+		b.do(&engine.AcquireLease{
+			SecretHash: b.secret(), Principal: oneOf(t, "root", "ann"), Label: label, Host: hosts[label], Path: path, Mode: mode,
+			Wait: engine.WaitForever, Hold: oneOf(t, 4*time.Second, 0, time.Hour),
+		})
+	}
+	s := b.searcher(oneOf(t, "root", "ann"))
+	s.Attempts = refused
+	return s
+}
+
+func drawText(t *rapid.T) string {
+	return oneOf(t, "", "", "", "DESK", "build", "ann", "7", "δος", ".2.3", "/3")
+}
+
+func has(text, part string) bool {
+	return strings.Contains(strings.ToUpper(text), strings.ToUpper(part))
+}
+
+func isWanted(s engine.SessionInfo, client, host string) bool {
+	address, _ := byNumber{}.Connection(s.ID, "")
+	return (has(s.Label, client) || has(s.Principal, client)) && (has(hosts[s.Label], host) || !s.Lease && has(address, host))
+}
+
+// slowPage sorts all matches by their keys, and cuts out a page.
+func slowPage[T cmp.Ordered](keys map[T][]float64, after T, skip uint32, limit int) Found[T] {
+	var all []T
+	for item := range keys {
+		if item > after {
+			all = append(all, item)
+		}
+	}
+	slices.SortFunc(all, func(a, b T) int { return cmp.Or(slices.Compare(keys[a], keys[b]), cmp.Compare(a, b)) })
+	all = all[min(int(skip), len(all)):]
+	return Found[T]{Items: append([]T(nil), all[:min(limit, len(all))]...), Total: len(keys), More: len(all) > limit}
+}
+
+func slowLocks(s *Searcher, prefix string, m *lockstepv1.LockSearch) map[string][]float64 {
+	keys := map[string][]float64{}
+	for l := range s.View.Locks(prefix, "") {
+		var ids []engine.SessionID
+		held, wanted := math.Inf(1), cmp.Or(float64(s.Attempts[l.Path].RefusedSince), math.Inf(1))
+		for _, g := range l.Holders {
+			ids, held = append(ids, g.Session), min(held, float64(g.SinceTime))
+		}
+		for w := range s.View.Waiters(l.Path, "", 0) {
+			if w.Path == l.Path {
+				ids, wanted = append(ids, w.Session), min(wanted, float64(w.SinceTime))
+			}
+		}
+		involved := slices.ContainsFunc(s.View.SessionsAt(ids), func(info engine.SessionInfo) bool {
+			return isWanted(info, m.GetClient(), m.GetHost()) && (m.GetSession() == 0 || m.GetSession() == uint64(info.ID))
+		})
+		if involved && has(l.Path, m.GetPath()) {
+			keys[l.Path] = [][]float64{nil, {-float64(l.Waiters), -float64(s.Attempts[l.Path].Refused), held}, {held}, {wanted, held}}[m.GetOrder()]
+		}
+	}
+	return keys
+}
+
+func TestProp_LockSearchEqualsSortingTheListing(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s := drawSearcher(t)
+		for range 20 {
+			m := &lockstepv1.LockSearch{
+				Path: drawText(t), Client: drawText(t), Host: drawText(t), Session: oneOf[uint64](t, 0, 0, 0, 2, 5),
+				Order: oneOf[lockstepv1.LockSearch_Order](t, 0, 1, 2, 3), Skip: oneOf[uint32](t, 0, 1, 4),
+			}
+			prefix, after, limit := oneOf(t, "/", "/", "/a"), oneOf(t, "", "", "/a/2"), oneOf(t, 1, 3, 100)
+			found := s.Locks(prefix, after, m, limit)
+			got := Found[string]{Total: found.Total, More: found.More}
+			for _, l := range found.Items {
+				info, _ := l.Info(1)
+				got.Items = append(got.Items, info.Path)
+			}
+			require.Equal(t, slowPage(slowLocks(s, prefix, m), after, m.GetSkip(), limit), got, "%v", m)
+		}
+	})
+}
+
+func slowSessions(s *Searcher, request *lockstepv1.ListSessions) map[engine.SessionID][]float64 {
+	m, keys := request.GetSearch(), map[engine.SessionID][]float64{}
+	for info := range s.View.Sessions(0) {
+		group, remaining := 1.0, math.Inf(1)
+		if !info.Lease {
+			remaining = (info.TTL - s.Leader.Heard(info.ID)).Seconds()
+		} else if end := s.View.LeaseEnd(info.ID); end != 0 {
+			remaining = end.Sub(s.Now).Seconds()
+		}
+		if remaining <= 1 {
+			group = 0
+		}
+		_, rate := s.Leader.Connection(info.ID, "")
+		if isWanted(info, m.GetClient(), m.GetHost()) && (group == 0 || !m.GetEnding()) && (!info.Lease || !request.GetWithoutLeases()) {
+			keys[info.ID] = [][]float64{nil, {group, remaining}, {-float64(info.Grants), -float64(info.Waiters)}, {-rate}}[m.GetOrder()]
+		}
+	}
+	return keys
+}
+
+func TestProp_SessionSearchEqualsSortingTheListing(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		s := drawSearcher(t)
+		for range 20 {
+			m := &lockstepv1.ListSessions{After: oneOf[uint64](t, 0, 3), WithoutLeases: oneOf(t, false, false, true)}
+			m.Search = &lockstepv1.SessionSearch{
+				Client: drawText(t), Host: drawText(t), Ending: oneOf(t, false, false, true),
+				Order: oneOf[lockstepv1.SessionSearch_Order](t, 0, 1, 2, 3), Skip: oneOf[uint32](t, 0, 1, 4),
+			}
+			limit := oneOf(t, 1, 3, 100)
+			want := slowPage(slowSessions(s, m), engine.SessionID(m.GetAfter()), m.GetSearch().GetSkip(), limit)
+			require.Equal(t, want, s.Sessions(s.View.Sessions(0), m, limit), "%v", m)
+		}
+	})
+}
+
+func TestWhatIsAboutToEnd(t *testing.T) {
+	silent := engine.SessionInfo{State: engine.SessionJeopardy, TTL: time.Hour}
+	require.True(t, ending(&silent, 30*time.Minute))
+	lease := engine.SessionInfo{State: engine.SessionAlive, Lease: true, TTL: time.Hour}
+	require.False(t, ending(&lease, 2*time.Minute))
+	require.True(t, ending(&lease, time.Minute))
+	require.False(t, ending(&engine.SessionInfo{State: engine.SessionAlive, Lease: true}, forever))
+}
+
+// BenchmarkSearch searches 100,000 locks. Each has a lease of its own, and their paths are in random order, which is the worst case.
+func BenchmarkSearch(b *testing.B) {
+	d := newBed()
+	for i := range 100_000 {
+		d.now++
+		secret := d.secret()
+		require.IsType(b, &engine.Leased{}, d.do(&engine.AcquireLease{
+			SecretHash: secret, Principal: "shop", Label: fmt.Sprintf("app@host-%d[%d] worker", i%100, i), Host: fmt.Sprint("host-", i%100),
+			Path: fmt.Sprintf("/orders/eu/%x", secret[:8]), Mode: engine.Exclusive, Hold: time.Hour,
+		}))
+	}
+	s := d.searcher("shop")
+	for name, m := range map[string]*lockstepv1.LockSearch{
+		"all": {}, "path": {Path: "ABC"}, "client": {Client: "worker"}, "host": {Host: "host-7"},
+		"by waiters": {Order: lockstepv1.LockSearch_ORDER_WAITERS}, "last page by age": {Order: lockstepv1.LockSearch_ORDER_AGE, Skip: 10_000},
+	} {
+		b.Run("locks/"+name, func(b *testing.B) {
+			for b.Loop() {
+				s.Locks("/", "", m, 100)
+			}
+		})
+	}
+	for name, m := range map[string]*lockstepv1.SessionSearch{
+		"all": {}, "host": {Host: "host-7"}, "ending": {Ending: true}, "by remaining": {Order: lockstepv1.SessionSearch_ORDER_REMAINING},
+	} {
+		b.Run("sessions/"+name, func(b *testing.B) {
+			for b.Loop() {
+				s.Sessions(s.View.Sessions(0), &lockstepv1.ListSessions{Search: m}, 100)
+			}
+		})
+	}
+}

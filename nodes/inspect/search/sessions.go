@@ -1,0 +1,108 @@
+package search
+
+import (
+	"iter"
+	"math"
+	"sync"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+)
+
+// endingWithin is the longest time that can remain of a lease that is about to end.
+const endingWithin = time.Minute
+
+// forever is what remains of a lease that waits or has no end.
+const forever time.Duration = math.MaxInt64
+
+// Sessions returns a page of the candidates that match a request with a search. The page has only numbers beyond the request's
+// After, but all matches count.
+func (s *Searcher) Sessions(candidates iter.Seq[engine.SessionInfo], request *lockstepv1.ListSessions, limit int) Found[engine.SessionID] {
+	m := request.GetSearch()
+	best := ranking[engine.SessionID]{page: window{int(m.GetSkip()), limit}}
+	f := clientFilter{newPattern(m.GetClient()), newPattern(m.GetHost()), s.Leader}
+	total, ends := 0, s.leaseEnds(m.GetEnding())
+	for info := range candidates {
+		s.Step()
+		c := engine.Client{Principal: info.Principal, Label: info.Label, Host: info.Host, Lease: info.Lease}
+		if info.Lease && request.GetWithoutLeases() || !f.matches(info.ID, &c) || m.GetEnding() && !ending(&info, s.remaining(&info, ends)) {
+			continue
+		}
+		total++
+		if uint64(info.ID) > request.GetAfter() {
+			best.offer(info.ID, s.sessionRank(&info, m.GetOrder(), ends))
+		}
+	}
+	return best.found(total)
+}
+
+func (s *Searcher) sessionRank(info *engine.SessionInfo, order lockstepv1.SessionSearch_Order, ends leaseEnds) rank {
+	switch order {
+	case lockstepv1.SessionSearch_ORDER_REMAINING:
+		remaining := s.remaining(info, ends)
+		if ending(info, remaining) {
+			return rank{0, int64(remaining)}
+		}
+		return rank{1, int64(remaining)}
+	case lockstepv1.SessionSearch_ORDER_GRANTS:
+		return rank{-int64(info.Grants), -int64(info.Waiters)}
+	case lockstepv1.SessionSearch_ORDER_REQUESTS:
+		_, rate := s.Leader.Connection(info.ID, info.Principal)
+		return rank{-int64(rate * 1e6)}
+	case lockstepv1.SessionSearch_ORDER_UNSPECIFIED:
+	}
+	return rank{}
+}
+
+// Ending reports whether a session or lease is about to end.
+func (s *Searcher) Ending(info *engine.SessionInfo) bool {
+	return ending(info, s.remaining(info, s.View.LeaseEnd))
+}
+
+func ending(info *engine.SessionInfo, remaining time.Duration) bool {
+	if info.Lease {
+		return remaining <= min(info.TTL/4, endingWithin)
+	}
+	return info.State != engine.SessionAlive
+}
+
+// remaining returns the time until a session or lease ends, unless its client acts.
+func (s *Searcher) remaining(info *engine.SessionInfo, ends leaseEnds) time.Duration {
+	switch {
+	case info.State == engine.SessionExpired:
+		return 0
+	case !info.Lease:
+		return max(info.TTL-max(info.Silence, s.Leader.Heard(info.ID)), 0)
+	}
+	if end := ends(info.ID); end != 0 {
+		return max(end.Sub(s.Now), 0)
+	}
+	return forever
+}
+
+// leaseEnds returns the end of a lease, or 0.
+type leaseEnds func(engine.SessionID) engine.LogTime
+
+// leaseEnds suits many leases; see recordsPerLookup. With onlySoon, its function may return 0 for a lease that is not about to end.
+func (s *Searcher) leaseEnds(onlySoon bool) leaseEnds {
+	grants, n := s.View.GrantEnds()
+	lookups := n / recordsPerLookup
+	ends := sync.OnceValue(func() map[engine.SessionID]engine.LogTime {
+		all := map[engine.SessionID]engine.LogTime{}
+		for id, end := range grants {
+			s.Step()
+			if end != 0 && (!onlySoon || end.Sub(s.Now) <= endingWithin) {
+				all[id] = end
+			}
+		}
+		return all
+	})
+	return func(id engine.SessionID) engine.LogTime {
+		if lookups > 0 {
+			lookups--
+			return s.View.LeaseEnd(id)
+		}
+		return ends()[id]
+	}
+}

@@ -1,0 +1,22 @@
+package protoconv
+
+import (
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/api/routes"
+	"lockstep/engine"
+)
+
+//lockstep:copy RouteTable(*routes.Table) *lockstepv1.RouteTable
+//lockstep:copy FromRange(*lockstepv1.Range) routes.Range
+//lockstep:copy Draining(*engine.Draining) *lockstepv1.Draining
+//lockstep:copy CopiedValue(*engine.CopiedValue) *lockstepv1.CopiedValue
+//lockstep:copy RangeSummary(*engine.RangeSummary) *lockstepv1.RangeState Served=- Drain=- Locks=- Page=- More=-
+//lockstep:copy fromInitRoutes(*lockstepv1.InitRoutes) *engine.InitRoutes Cluster=-
+
+// PartialRoutes returns the table that must accompany a read of a prefix because other clusters have parts of it, and otherwise nil.
+func PartialRoutes(view *engine.FilteredView, prefix string) *lockstepv1.RouteTable {
+	if prefix != routes.Root && view.ServesAll(prefix) {
+		return nil
+	}
+	return RouteTable(view.Routes())
+}

@@ -1,3 +1,0 @@
-// Package census measures what a process holds: its tables, queues, counters and goroutines. It finds them by reflection, so it also
-// covers those that are added later. It does not judge them.
-package census

@@ -1,0 +1,378 @@
+package checker_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/datadriven"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/chaos/plan"
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/oracle"
+	"lockstep/sim/checker"
+	"lockstep/sim/host"
+	"lockstep/sim/runner"
+	"lockstep/sim/simtest"
+)
+
+const short = "plan 2\nseed 7\nset duration=1s\n"
+
+// The history of a simulated run yields the same verdict when it is judged as a stored history.
+func TestThereIsOneWayToAVerdict(t *testing.T) {
+	for _, c := range []struct {
+		name, steps string
+		opts        checker.Options
+		want        checker.Verdict
+	}{
+		{"a grant", "step c1/w1 acquire keep=10ms\n", checker.Options{}, checker.OK},
+		{"nothing", "", checker.Options{AllowSmall: true}, checker.Vacuous},
+		{"nobody judges", "step c1/w1 acquire keep=10ms\n", checker.Options{AllowSmall: true, Silent: history.Oracles()}, checker.Vacuous},
+		{"an idle session", "step c1/w1 open\n", checker.Options{}, checker.OK},
+		{"no lock is granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", checker.Options{}, checker.Vacuous},
+		{"no lock need be granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", checker.Options{AllowSmall: true}, checker.OK},
+		{"no fault comes", "step c1/w1 acquire keep=10ms\nfault 1 at=20s for=1s crash\n", checker.Options{}, checker.Vacuous},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p, err := plan.Parse(short + c.steps)
+			require.NoError(t, err)
+			played, err := simtest.Play(t)(t.Context(), p, c.opts)
+			require.NoError(t, err)
+			assert.Equal(t, c.want, played.Verdict, "%v", played.Findings)
+			recorded := checker.Judge(played.History, p, played.Result, c.opts)
+			assert.Equal(t, c.want, recorded.Verdict, "%v", recorded.Findings)
+			assert.Equal(t, played.Findings, recorded.Findings)
+		})
+	}
+}
+
+// printing is a machine on which a client validates a grant many times at once, and again after
+// another owner was granted the lock. The operations have too many possible orders to try them all.
+type printing struct{}
+
+func (printing) Run(_ context.Context, r host.Run) (host.Outcome, error) {
+	now := time.Duration(0)
+	rec := history.NewRecording(func() time.Duration { now += time.Millisecond; return now }, history.NewWriter(r.Stdout))
+	rec.Record(history.Header{Version: history.Version, Target: history.TargetSim, Nodes: []string{"n1"}, RatePercent: 1})
+	const ttl, grace = 10 * time.Second, 4 * time.Second
+	op := uint64(0)
+	call := func(c history.Call) uint64 {
+		op++
+		c.Op, c.Client, c.Worker = op, "c1", "c1/w1"
+		rec.Record(c)
+		return op
+	}
+	for session := range uint64(2) {
+		opening := call(history.Call{Operation: history.OpOpenSession, TTL: ttl, Grace: grace})
+		rec.Record(history.Sent{Client: "c1", Session: session + 1, What: history.BeatOpen, Sending: now, TTL: ttl, Grace: grace})
+		rec.Record(history.Return{Op: opening, Outcome: history.OutcomeOK, Session: session + 1})
+	}
+	granted := func(session, owner, token uint64) {
+		acquire := call(history.Call{Operation: history.OpTry, Session: session, Owner: owner, Path: "/p", Mode: history.Exclusive})
+		rec.Record(history.Return{Op: acquire, Outcome: history.OutcomeOK, Session: session, Token: token, Floor: token - 1})
+	}
+	granted(1, 1, 1)
+	validate := history.Call{Operation: history.OpValidate, Session: 1, Owner: 1, Path: "/p", Token: 1}
+	for range 40 {
+		call(validate)
+	}
+	for i := range uint64(40) {
+		rec.Record(history.Return{Op: op - i, Outcome: history.OutcomeOK})
+	}
+	granted(2, 2, 50)
+	rec.Record(history.Return{Op: call(validate), Outcome: history.OutcomeOK})
+	_, err := fmt.Fprintln(r.Stdout, runner.ResultWord, "{}")
+	return host.Outcome{}, errors.Join(rec.Err(), err)
+}
+
+// An oracle may search for an order for seconds. An interrupted program does not wait
+// for it.
+func TestSearchingOracleHoldsNobodyUp(t *testing.T) {
+	p, err := plan.Parse(short)
+	require.NoError(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	_, err = checker.Play(ctx, printing{}, p, checker.Options{})
+	require.ErrorIs(t, err, context.DeadlineExceeded)
+}
+
+// Porcupine judges a history of calls and returns alone. A run of a plan must have recorded more.
+func TestHistoryWithoutALog(t *testing.T) {
+	only := func(kinds ...history.Kind) *history.Log {
+		var log history.Log
+		for _, l := range load(t).Lines {
+			if k := l.Kind(); k == history.KindHeader || k == history.KindPhase || slices.Contains(kinds, k) {
+				l.Seq = uint64(len(log.Lines)) + 1
+				log.Lines = append(log.Lines, l)
+			}
+		}
+		return &log
+	}
+	calls := only(history.KindCall, history.KindReturn)
+	j := stored(calls)
+	assert.Equal(t, checker.OK, j.Verdict, "%v", j.Findings)
+	assert.NotZero(t, j.Oracles[history.OracleLinearizability].Checks)
+
+	p, err := plan.Parse(short + "step c1/w1 open\n")
+	require.NoError(t, err)
+	assert.Equal(t, checker.Vacuous, checker.Judge(calls, p, runner.RunResult{}, checker.Options{AllowSmall: true}).Verdict)
+
+	lost := only(history.KindCall, history.KindReturn, history.KindRequest, history.KindAnswer)
+	assert.Equal(t, checker.Safety, stored(lost).Verdict, "requests were answered, and the log has none of them")
+}
+
+func TestSeverityIsInOneOrder(t *testing.T) {
+	worst := checker.Verdicts()
+	slices.Reverse(worst)
+	slices.SortFunc(worst, checker.Compare)
+	assert.Equal(t, checker.Verdicts(), worst)
+	assert.Equal(t, checker.Safety, worst[0])
+	assert.Equal(t, checker.OK, worst[len(worst)-1])
+	assert.Negative(t, checker.Compare(0, checker.Safety), "a run without a verdict never passes for a better one")
+	exits := map[int]bool{}
+	for _, v := range worst {
+		exits[v.Exit()] = true
+		assert.NotContains(t, v.String(), "(")
+	}
+	assert.Len(t, exits, len(worst))
+}
+
+func load(t testing.TB) *history.Log {
+	t.Helper()
+	file, err := os.Open("testdata/leader_crashes_while_clients_wait.jsonl")
+	require.NoError(t, err)
+	defer file.Close()
+	log, err := history.ReadAll(file)
+	require.NoError(t, err)
+	return log
+}
+
+func TestRealProcessesWithoutALeaseOverHTTPAreVacuous(t *testing.T) {
+	log, p := load(t), plan.Plan{Workers: []plan.Worker{{Steps: []plan.Step{{Do: &plan.Lease{HTTP: true}}}}}}
+	require.Equal(t, checker.OK, checker.Judge(log, p, runner.RunResult{}, checker.Options{}).Verdict, "the simulator has no HTTP")
+	spoil(log, func(h *history.Header) bool { h.Target = history.TargetProcess; return true })
+	j := checker.Judge(log, p, runner.RunResult{}, checker.Options{})
+	require.Equal(t, checker.Vacuous, j.Verdict)
+	assert.Contains(t, j.Findings[0].Says, "over HTTP")
+}
+
+func TestRealProcessesWithoutAKeyAreVacuous(t *testing.T) {
+	log, p := load(t), plan.Plan{Workers: []plan.Worker{{Steps: []plan.Step{{Do: new(plan.Keys)}}}}}
+	spoil(log, func(h *history.Header) bool { h.Target = history.TargetProcess; return true })
+	j := checker.Judge(log, p, runner.RunResult{}, checker.Options{})
+	require.Equal(t, checker.Vacuous, j.Verdict)
+	assert.Contains(t, j.Findings[0].Says, "at a Redis port")
+}
+
+// stored judges a history about which nothing else is known.
+func stored(log *history.Log) *checker.Judged {
+	return checker.Judge(log, plan.Plan{}, runner.RunResult{}, checker.Options{})
+}
+
+// spoil changes the first event of a kind for which change returns true.
+func spoil[E history.Event](log *history.Log, change func(*E) bool) {
+	for i, l := range log.Lines {
+		if e, is := l.Event.(E); is && change(&e) {
+			log.Lines[i].Event = e
+			return
+		}
+	}
+	panic("there is nothing to spoil")
+}
+
+// spoilers inject one error each into the stored history.
+var spoilers = map[string]func(log *history.Log){
+	"nothing": func(*history.Log) {},
+	"a lock that two hold": func(log *history.Log) {
+		spoil(log, func(e *history.Return) bool {
+			was := e.Error == "ErrHeld"
+			if was {
+				*e = history.Return{Op: e.Op, Outcome: history.OutcomeOK, Session: 3, Token: 2, Floor: 1}
+			}
+			return was
+		})
+	},
+	"validity after the end": func(log *history.Log) {
+		spoil(log, func(e *history.Valid) bool {
+			was := e.Token == 1 && !e.Held
+			e.Held = was
+			return was
+		})
+		for i, l := range log.Lines { // false claim after the grant has ended in the log
+			if e, is := l.Event.(history.Valid); is && e.Token == 2 {
+				e.Client, e.Session, e.Owner, e.Token = "c1", 1, 1<<32, 1
+				log.Lines[i].Event = e
+				return
+			}
+		}
+	},
+	"a fence that lets the past in": func(log *history.Log) {
+		past := history.Act{
+			Client: "c1", Worker: "c1/w1", Session: 1, Owner: 1 << 32, Path: "/jobs/1", Mode: history.Exclusive, Token: 1, Accepted: true,
+		}
+		seen := false
+		spoil(log, func(e *history.Act) bool {
+			if e.Token == 2 && seen {
+				*e = past
+				return true
+			}
+			seen = seen || e.Token == 2
+			return false
+		})
+	},
+	"states that differ": func(log *history.Log) {
+		digest := "a"
+		for i, l := range log.Lines {
+			if e, is := l.Event.(history.Applied); is {
+				digest += "b"
+				e.Index, e.Digest = 30, digest
+				log.Lines[i].Event = e
+			}
+		}
+	},
+	"a client that never ends": func(log *history.Log) {
+		core := history.Phase{Name: history.PhaseHealed, Nodes: []string{"n1"}, Clients: []string{"c1"}}
+		log.Lines[len(log.Lines)-3].Event = core
+		log.Lines[len(log.Lines)-2].Event = history.Phase{Name: history.PhaseSettled, Clients: core.Clients}
+	},
+	"an end that is missing": func(log *history.Log) { log.Lines = log.Lines[:200] },
+	"nothing but a header":   func(log *history.Log) { log.Lines = log.Lines[:1] },
+	"everything is missing":  func(log *history.Log) { log.Lines = nil },
+	"nobody is told of a lock": func(log *history.Log) {
+		kept := log.Lines[:0]
+		for _, l := range log.Lines {
+			call, calls := l.Event.(history.Call)
+			switch l.Event.(type) {
+			case history.Header, history.Process, history.Entry, history.Phase, history.Call:
+				if !calls || call.Operation == history.OpOpenSession {
+					l.Seq = uint64(len(kept)) + 1
+					kept = append(kept, l)
+				}
+			}
+		}
+		log.Lines = kept
+	},
+}
+
+// took matches an oracle's duration, which varies.
+var took = regexp.MustCompile(`, took \S+`)
+
+func TestReports(t *testing.T) {
+	datadriven.RunTest(t, "testdata/reports.txt", func(t *testing.T, d *datadriven.TestData) string {
+		what := strings.TrimSpace(d.Input)
+		spoiler := spoilers[what]
+		require.NotNil(t, spoiler, "%s: no such spoiler: %q", d.Pos, what)
+		log := load(t)
+		spoiler(log)
+		var b bytes.Buffer
+		require.NoError(t, stored(log).Report().WriteText(&b, "run.jsonl"))
+		text := took.ReplaceAllString(b.String(), ", took 1ms")
+		if d.Cmd == "conclusion" { // only findings and conclusions
+			var lines []string
+			for line := range strings.Lines(text) {
+				if strings.Contains(line, " broken, took") || strings.HasPrefix(line, "        ") && !strings.HasPrefix(line, "          ") {
+					lines = append(lines, line)
+				}
+			}
+			all := strings.Split(strings.TrimSpace(text), "\n")
+			text = strings.Join(lines, "") + all[len(all)-1] + "\n"
+		}
+		return text
+	})
+}
+
+func TestStoredHistoriesHaveTheVerdictsOfRuns(t *testing.T) {
+	for spoiler, want := range map[string]checker.Verdict{
+		"nothing":                  checker.OK,
+		"a lock that two hold":     checker.Safety,
+		"validity after the end":   checker.Safety,
+		"states that differ":       checker.Safety,
+		"a client that never ends": checker.Liveness,
+		"an end that is missing":   checker.Vacuous,
+		"nothing but a header":     checker.Vacuous,
+		"everything is missing":    checker.Vacuous,
+		"nobody is told of a lock": checker.Vacuous,
+	} {
+		t.Run(spoiler, func(t *testing.T) {
+			log := load(t)
+			spoilers[spoiler](log)
+			j := stored(log)
+			assert.Equal(t, want, j.Verdict, "%v", j.Findings)
+			assert.Equal(t, want == checker.OK, len(j.Report().Because) == 0)
+		})
+	}
+}
+
+// A violated guarantee stays violated, even if the history is incomplete.
+func TestBrokenOutweighsIncomplete(t *testing.T) {
+	log := load(t)
+	spoilers["a lock that two hold"](log)
+	log.Lines = log.Lines[:200]
+	j := stored(log)
+	assert.Equal(t, checker.Safety, j.Verdict)
+	assert.False(t, j.Report().Run.Whole)
+}
+
+// Oracles find nothing in a truncated good history: a finding in a part of a run would also be one
+// in the whole run.
+func TestPartsOfGoodHistoriesBreakNoPromise(t *testing.T) {
+	log := load(t)
+	whole := log.Lines
+	for n := range whole {
+		log.Lines = whole[:n]
+		j := stored(log)
+		require.Equal(t, checker.Vacuous, j.Verdict, "the first %d events: %+v", n, j.Findings)
+	}
+}
+
+func TestReportAsDocument(t *testing.T) {
+	log := load(t)
+	spoilers["validity after the end"](log)
+	text, err := json.Marshal(stored(log).Report())
+	require.NoError(t, err)
+	var back struct {
+		Outcome string
+		Because []string
+		Run     struct {
+			Seed               string
+			Events, Operations int
+		}
+		Oracles []struct {
+			Oracle, Outcome, Claim string
+			Findings               []struct{ Says string }
+		}
+		NotJudged []struct{ Oracle, Why string } `json:"not_judged"`
+	}
+	require.NoError(t, json.Unmarshal(text, &back))
+	assert.Equal(t, "safety", back.Outcome)
+	assert.Equal(t, len(log.Lines), back.Run.Events)
+	assert.Equal(t, 42, back.Run.Operations)
+	require.Len(t, back.Oracles, len(oracle.All())-2,
+		"liveness is not judged: the run was not followed to its end; permissions neither: nobody set rights")
+	for _, o := range back.Oracles {
+		assert.Equal(t, o.Outcome == "safety", len(o.Findings) > 0, o.Oracle)
+		assert.NotEmpty(t, o.Claim)
+	}
+	assert.Len(t, back.NotJudged, 5)
+}
+
+// The documentation quotes the guarantee that each oracle checks.
+func TestDocumentationQuotesTheClaims(t *testing.T) {
+	text, err := os.ReadFile("../../docs/verification.md")
+	require.NoError(t, err)
+	page := strings.ReplaceAll(string(text), "\n> ", " ")
+	for _, o := range oracle.All() {
+		assert.Contains(t, page, "### "+o.Name+"\n")
+		assert.Contains(t, page, o.Claim, o.Name)
+	}
+}

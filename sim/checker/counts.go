@@ -1,0 +1,119 @@
+package checker
+
+import (
+	"lockstep/linearizability/history"
+)
+
+// Counts summarizes the events of a run.
+type Counts struct {
+	// Operations counts the calls of clients. Unknown counts those that never returned or whose
+	// outcome the client does not know.
+	Operations int `json:"operations"`
+	Unknown    int `json:"unknown"`
+	// Grants counts grants in the log, Expiries expired sessions, Leaderships the leaderships that
+	// began, Waits queued requests, and Watched the changes seen by watches.
+	Grants      int `json:"grants"`
+	Expiries    int `json:"expiries"`
+	Leaderships int `json:"leaderships"`
+	Waits       int `json:"waits"`
+	Watched     int `json:"watched"`
+	// Leases counts the leases that callers got, and OverHTTP those of them that came from the HTTP API.
+	Leases   int `json:"leases"`
+	OverHTTP int `json:"over_http"`
+	// OverRedis counts how often callers of the Redis port got the keys that they asked for.
+	OverRedis int `json:"over_redis"`
+	// Acts counts writes to guarded resources, Stale those that a fence refused.
+	Acts  int `json:"writes"`
+	Stale int `json:"refused"`
+	// Overlaps counts pairs of incompatible grants that were valid at the same time. Only clocks
+	// beyond the allowed rates may cause them.
+	Overlaps int `json:"overlaps"`
+	// Faults counts the faults that began.
+	Faults int `json:"faults"`
+}
+
+// Add adds the counts of o to c.
+func (c *Counts) Add(o Counts) {
+	c.Operations += o.Operations
+	c.Unknown += o.Unknown
+	c.Grants += o.Grants
+	c.Expiries += o.Expiries
+	c.Leaderships += o.Leaderships
+	c.Waits += o.Waits
+	c.Watched += o.Watched
+	c.Leases += o.Leases
+	c.OverHTTP += o.OverHTTP
+	c.OverRedis += o.OverRedis
+	c.Acts += o.Acts
+	c.Stale += o.Stale
+	c.Overlaps += o.Overlaps
+	c.Faults += o.Faults
+}
+
+// countEvents counts the events of a history.
+func countEvents(lines []history.Line) (c Counts) {
+	asking := map[uint64]history.Call{} // the operations that ask for a lease or for keys
+	for _, l := range lines {
+		switch e := l.Event.(type) {
+		case history.Call:
+			c.Operations++
+			c.Unknown++ // until it returns
+			if e.Operation == history.OpAcquireLease || e.Operation == history.OpTakeKeys {
+				asking[e.Op] = e
+			}
+		case history.Return:
+			if call, asked := asking[e.Op]; asked && e.Outcome == history.OutcomeOK {
+				c.leased(call)
+			}
+			if e.Outcome == history.OutcomeOK || e.Outcome == history.OutcomeRefused {
+				c.Unknown--
+			}
+		case history.Entry:
+			c.changes(e.Changes)
+		case history.Watch:
+			if e.Step == history.WatchChange {
+				c.Watched++
+			}
+		case history.Act:
+			c.Acts++
+			if !e.Accepted {
+				c.Stale++
+			}
+		case history.Fault:
+			if e.Edge == history.FaultBegins {
+				c.Faults++
+			}
+		}
+	}
+	return c
+}
+
+func (c *Counts) leased(call history.Call) {
+	if call.Operation == history.OpTakeKeys {
+		c.OverRedis++
+		return
+	}
+	c.Leases++
+	if call.HTTP {
+		c.OverHTTP++
+	}
+}
+
+func (c *Counts) changes(changes []history.Change) {
+	var queued uint64
+	for _, ch := range changes {
+		switch ch.Kind { //nolint:exhaustive // the rest is not counted
+		case history.ChangeGranted:
+			c.Grants++
+		case history.ChangeSessionExpired:
+			c.Expiries++
+		case history.ChangeLeadershipBegan:
+			c.Leaderships++
+		case history.ChangeQueued:
+			if ch.Waiter != queued { // a request is queued at each of its locks
+				c.Waits++
+			}
+			queued = ch.Waiter
+		}
+	}
+}

@@ -1,0 +1,197 @@
+package checker
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/oracle"
+)
+
+// Report is the judgement on a history in serializable form.
+type Report struct {
+	Outcome Verdict `json:"outcome"`
+	// Because lists the reasons why the outcome is not OK.
+	Because []string       `json:"because,omitempty"`
+	Run     Run            `json:"run"`
+	Oracles []OracleResult `json:"oracles"`
+	// NotJudged lists the guarantees that this history cannot confirm.
+	NotJudged []NotJudged `json:"not_judged,omitempty"`
+}
+
+// Run describes a run as far as the history shows it.
+type Run struct {
+	history.Header
+	// Whole is set if the history is complete.
+	Whole  bool          `json:"whole"`
+	Events int           `json:"events"`
+	Lasted time.Duration `json:"lasted_ns"`
+	Counts
+}
+
+// OracleResult is an oracle with its judgement.
+type OracleResult struct {
+	Oracle  string  `json:"oracle"`
+	Claim   string  `json:"claim"`
+	Outcome Verdict `json:"outcome"`
+	oracle.Judgement
+}
+
+// NotJudged is a guarantee about which a history shows nothing.
+type NotJudged struct {
+	Oracle string `json:"oracle"`
+	Why    string `json:"why"`
+}
+
+// notJudgedReasons explains, by oracle, why a history may contain nothing to check. This does not count
+// against the history.
+var notJudgedReasons = map[string]string{
+	history.OracleReplicaState: "no two nodes reported their state at the same log index",
+	history.OracleLiveness:     "the run has no complete recovery phase",
+	history.OraclePermissions:  "no operator set an access control list",
+	history.OracleStableLeader: "no simulated cluster ran without faults for long enough",
+}
+
+// Report returns the judgement in serializable form.
+func (j *Judged) Report() Report {
+	r := Report{Outcome: j.Verdict, Run: Run{Header: j.History.Header(), Whole: j.complete(), Events: len(j.History.Lines), Counts: j.Counts}}
+	r.Run.Plan = "" // long, and already in the history
+	if n := r.Run.Events; n > 0 {
+		r.Run.Lasted = j.History.Lines[n-1].At
+	}
+	names := map[Verdict][]string{}
+	for _, o := range oracle.For(j.History.Header(), 0 /* steps */) {
+		found, asked := j.Oracles[o.Name]
+		a := OracleResult{o.Name, o.Claim, worst(found.Findings), found}
+		switch {
+		case !asked:
+			continue
+		case !found.Vacuous():
+		case notJudgedReasons[a.Oracle] != "":
+			r.NotJudged = append(r.NotJudged, NotJudged{a.Oracle, notJudgedReasons[a.Oracle]})
+			continue
+		default:
+			a.Outcome = Vacuous
+		}
+		r.Oracles = append(r.Oracles, a)
+		names[a.Outcome] = append(names[a.Outcome], a.Oracle)
+	}
+	r.NotJudged = append(r.NotJudged, NotJudged{history.OracleProtocolRules, "a history does not contain the messages and disks of the nodes"},
+		NotJudged{history.OracleAuditLog, "a history does not contain the audit logs"})
+	if broken := append(names[Safety], names[Liveness]...); len(broken) > 0 {
+		r.Because = append(r.Because, strings.Join(broken, ", ")+" found violations")
+	}
+	if undecided := names[Undecided]; len(undecided) > 0 {
+		r.Because = append(r.Because, strings.Join(undecided, ", ")+" could not decide in time, which counts as a failure")
+	}
+	for _, f := range j.Findings {
+		if f.Oracle == Program {
+			r.Because = append(r.Because, f.Says)
+		}
+	}
+	return r
+}
+
+// width is the width of the text in columns. indent is the indentation below an oracle's name.
+const (
+	width  = 100
+	indent = 17
+)
+
+// WriteText writes the report as text. name identifies the history.
+func (r Report) WriteText(w io.Writer, name string) error {
+	var b strings.Builder
+	r.Run.text(&b, name)
+	for _, a := range r.Oracles {
+		a.text(&b)
+	}
+	b.WriteByte('\n')
+	for _, n := range r.NotJudged {
+		fmt.Fprintf(&b, "%-*snot judged: %s\n", indent, n.Oracle, n.Why)
+	}
+	fmt.Fprintf(&b, "\n%s", strings.ToUpper(r.Outcome.String()))
+	if len(r.Because) > 0 {
+		b.WriteString(": " + strings.Join(r.Because, "; "))
+	}
+	b.WriteByte('\n')
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+func (r Run) text(b *strings.Builder, name string) {
+	fmt.Fprintf(b, "%s: %s in %s", name, number(r.Events, "event"), seconds(r.Lasted))
+	if r.Target != "" {
+		fmt.Fprintf(b, ", of a run on %s", targets[r.Target])
+	}
+	if !r.Whole {
+		b.WriteString(", incomplete")
+	}
+	fmt.Fprintf(b, "\n%s (%d of unknown outcome), %s, %s, %s, %s, %s, %s (%d refused)\n",
+		number(r.Operations, "operation"), r.Unknown, number(r.Grants, "grant"), number(r.Waits, "wait"), number(r.Expiries, "expiry"),
+		number(r.Leaderships, "leadership"), number(r.Faults, "fault"), number(r.Acts, "guarded write"), r.Stale)
+	if len(r.Mutants) > 0 {
+		fmt.Fprintf(b, "mutants: %s\n", strings.Join(r.Mutants, ", "))
+	}
+}
+
+var targets = map[string]string{
+	history.TargetSim:     "the simulated world",
+	history.TargetProcess: "real processes",
+}
+
+func (a OracleResult) text(b *strings.Builder) {
+	outcome := a.Outcome.String()
+	if a.Broken > 0 {
+		outcome = strings.ToUpper(outcome)
+	}
+	fmt.Fprintf(b, "\n%-*s%-11s%s", indent, a.Oracle, outcome, number(a.Checks, "check"))
+	if a.Broken > 0 {
+		fmt.Fprintf(b, ", %d broken", a.Broken)
+	}
+	fmt.Fprintf(b, ", took %v\n", a.Took.Round(time.Microsecond))
+	wrapped(b, strings.Repeat(" ", indent), a.Claim)
+	for _, f := range a.Findings {
+		says := f.Says
+		if len(f.Seqs) > 0 {
+			when := seconds(f.To)
+			if from := seconds(f.From); from != when {
+				when = strings.TrimSuffix(from, " s") + " to " + when
+			}
+			says = fmt.Sprintf("%s: %s [events %s]", when, f.Says, strings.ReplaceAll(strings.Trim(fmt.Sprint(f.Seqs), "[]"), " ", ", "))
+		}
+		wrapped(b, strings.Repeat(" ", indent-2)+"- ", says)
+	}
+	if more := a.Broken - min(a.Broken, uint64(len(a.Findings))); more > 0 {
+		fmt.Fprintf(b, "%*s%d more\n", indent, "", more)
+	}
+}
+
+// wrapped writes text wrapped to the width. The first line begins with head, and the others are
+// indented.
+func wrapped(b *strings.Builder, head, text string) {
+	line, gap := head, ""
+	for _, word := range strings.Fields(text) {
+		if gap != "" && utf8.RuneCountInString(line+gap+word) > width {
+			fmt.Fprintln(b, line)
+			line, gap = strings.Repeat(" ", len(head)), ""
+		}
+		line, gap = line+gap+word, " "
+	}
+	fmt.Fprintln(b, line)
+}
+
+func seconds(d time.Duration) string { return fmt.Sprintf("%.3f s", d.Seconds()) }
+
+// number formats a count with its noun.
+func number[T int | uint64](n T, what string) string {
+	switch {
+	case n == 1:
+		return "1 " + what
+	case strings.HasSuffix(what, "y"):
+		return fmt.Sprintf("%d %sies", n, strings.TrimSuffix(what, "y"))
+	}
+	return fmt.Sprintf("%d %ss", n, what)
+}

@@ -1,0 +1,102 @@
+package monitors
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/linearizability/history"
+	"lockstep/nodes/audit"
+)
+
+// audited returns a Checker whose log has a session that gets a lock and loses it, and the true records of that.
+func audited() (*Checker, []audit.Record) {
+	i := New()
+	at := func(index uint64) history.Position { return history.Position{Index: index, N: 1} }
+	i.Logged(1, history.Entry{
+		Commands: []history.Command{{Kind: history.CommandOpenSession, Principal: "ci"}}, Results: []history.Result{{Session: 7}},
+		Changes: []history.Change{{Position: at(2), Kind: history.ChangeSessionOpened, Session: 7}},
+	})
+	i.Logged(1, history.Entry{Changes: []history.Change{
+		{Position: at(3), Kind: history.ChangeQueued, Session: 7, Path: "/a"},
+		{Position: at(4), Kind: history.ChangeGranted, Session: 7, Path: "/a", Token: 9},
+		{Position: at(5), Kind: history.ChangeGrantEnded, Session: 7, Path: "/a", Token: 9, Reason: history.EndHoldEnded},
+	}})
+	record := func(index uint64, action audit.Action, path string, token uint64) audit.Record {
+		at := audit.Position{Epoch: 1, Index: index, N: 1}
+		return audit.Record{Position: at, Action: action, Session: 7, Principal: "ci", Path: path, Token: token}
+	}
+	return i, []audit.Record{record(2, audit.SessionOpened, "", 0), record(4, audit.Granted, "/a", 9), record(5, audit.Expired, "/a", 9)}
+}
+
+func TestAuditCatches(t *testing.T) {
+	type records = []audit.Record
+	gap := func(after, through uint64) audit.Record {
+		return audit.Record{Action: audit.Gap, After: &audit.Position{Index: after}, Position: audit.Position{Index: through, Node: "n1"}}
+	}
+	for name, c := range map[string]struct {
+		says   string
+		change func(r records) records
+	}{
+		"nothing in a true log":    {"", func(r records) records { return r }},
+		"nothing in a gap":         {"", func(r records) records { return records{r[0], gap(3, 4), r[2]} }},
+		"a missing record":         {"NothingIsMissing", func(r records) records { return records{r[0], r[2]} }},
+		"a missing end":            {"NothingIsMissing", func(r records) records { return r[:2] }},
+		"a gap that is too small":  {"NothingIsMissing", func(r records) records { return records{gap(3, 4), r[2]} }},
+		"a repeated record":        {"RecordsAreInOrder", func(r records) records { return append(r, r[1]) }},
+		"a record without a cause": {"RecordsAreTrue", func(r records) records { r[1].Index = 3; return r }},
+		"another token":            {"RecordsAreTrue", func(r records) records { r[1].Token++; return r }},
+		"another principal":        {"RecordsAreTrue", func(r records) records { r[1].Principal = "cd"; return r }},
+		"another epoch":            {"RecordsAreTrue", func(r records) records { r[1].Epoch++; return r }},
+		"an expiry as a release":   {"RecordsAreTrue", func(r records) records { r[2].Action = audit.Released; return r }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			i, all := audited()
+			for _, r := range c.change(all) {
+				i.Audited("n1", &r)
+			}
+			i.AuditedThrough("n1", 5)
+			report := i.Report()
+			assert.Positive(t, report.Checks["audit-log"])
+			if c.says == "" {
+				assert.Empty(t, report.Findings)
+				return
+			}
+			require.NotEmpty(t, report.Findings)
+			assert.Contains(t, report.Findings[0].Says, c.says)
+		})
+	}
+}
+
+func TestOnlyItsOwnPrincipalDropsAKey(t *testing.T) {
+	for by, want := range map[string]audit.Action{"ci": audit.KeyDropped, "alice": audit.Broken} {
+		for _, action := range []audit.Action{audit.KeyDropped, audit.Broken} {
+			i := New()
+			i.Logged(0, history.Entry{
+				Commands: []history.Command{{Principal: by, Keys: history.ListOf(history.KeyChange{Token: 9, Action: history.KeyDelete})}},
+				Results:  []history.Result{{Changed: true}},
+				Changes:  []history.Change{{Kind: history.ChangeGrantEnded, Token: 9, Reason: history.EndBroken}},
+			})
+			i.Audited("n1", &audit.Record{Action: action, Principal: "ci", Token: 9})
+			assert.Equal(t, action == want, len(i.Report().Findings) == 0, "%s by %s", action, by)
+		}
+	}
+}
+
+// A lease that closes a deadlock is queued and refused by one command.
+func TestRefusedLeaseWasQueued(t *testing.T) {
+	for _, recorded := range []bool{true, false} {
+		i := New()
+		i.Logged(0, history.Entry{
+			Commands: []history.Command{{Kind: history.CommandAcquireLease}},
+			Results:  []history.Result{{Kind: history.ResultRefused}},
+			Changes:  []history.Change{{Kind: history.ChangeQueued, Session: 20, Path: "/a"}},
+		})
+		if recorded {
+			i.Audited("n1", &audit.Record{Action: audit.LeaseQueued, Session: 20, Path: "/a"})
+		}
+		i.AuditedThrough("n1", 1)
+		assert.Equal(t, recorded, len(i.Report().Findings) == 0, "recorded: %v", recorded)
+	}
+}

@@ -1,0 +1,192 @@
+package monitors
+
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"github.com/hashicorp/raft"
+)
+
+// The rules of disks.
+var (
+	storedIsSynced       = newRule("StoredIsSynced")
+	restartLosesNothing  = newRule("RestartLosesNothing")
+	termNeverGoesBack    = newRule("TermNeverGoesBack")
+	writesKeepTheirOrder = newRule("WritesKeepTheirOrder")
+	committedStays       = newRule("CommittedStays")
+	logContinuesSnapshot = newRule("LogContinuesSnapshot")
+)
+
+// The keys of the stable store.
+const (
+	keyTerm     = "CurrentTerm"
+	keyVote     = "lockstep.vote"
+	keyIdentity = "lockstep.own.identity"
+	keyMemories = "lockstep.own.memories"
+)
+
+// Exchanged records that a node has another disk, which has made none of the old one's promises. It begins a new audit log.
+func (i *Checker) Exchanged(node string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	delete(i.raft.nodes, node)
+	delete(i.audits.next, node)
+}
+
+// Rotted records that a fault has damaged durable bytes of a node.
+func (i *Checker) Rotted(node string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.raft.rotten[node] = true
+}
+
+// reopened records what a new process finds on its disk.
+func (i *Checker) reopened(name string, disk Medium, snapshots []*raft.SnapshotMeta, entries []*raft.Log) *raftNode {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	n := &raftNode{name: name, cluster: i.raft.cluster(""), log: map[uint64]place{}, installs: map[place]int{}}
+	n.elections.init()
+	n.acquaintances.init(i.now(), len(snapshots)+len(entries) > 0)
+	for _, key := range []string{keyIdentity, keyMemories, keyTerm, keyVote} {
+		i.valueStored(n, key, disk.Value(key))
+	}
+	n.openedIn = n.term
+	n.inherited = maps.Clone(n.memories)
+	n.condemned = n.outdated
+	i.checkSynced(n, disk.UnsyncedLog())
+	if len(snapshots) > 0 {
+		newest := snapshots[0]
+		n.cluster.beginWith(newest)
+		i.snapshotStored(n, place{newest.Index, newest.Term}, disk.UnsyncedSnapshot(newest.ID))
+	}
+	for _, e := range entries {
+		at := place{e.Index, e.Term}
+		if i.raft.rotten[name] { // the node checks an entry only when it reads it
+			n.log[e.Index] = at
+			n.lastStored = at
+			continue
+		}
+		i.addEntry(n, e)
+	}
+	if before := i.raft.nodes[name]; before != nil && !i.raft.rotten[name] {
+		i.compareWithPredecessor(n, before)
+	}
+	i.raft.nodes[name] = n
+	return n
+}
+
+func (i *Checker) compareWithPredecessor(n, before *raftNode) {
+	i.require(restartLosesNothing, n.snapshot.index >= before.snapshot.index, "%s has lost its snapshot at %v", n.name, before.snapshot)
+	for _, index := range slices.Sorted(maps.Keys(before.log)) {
+		if !i.require(restartLosesNothing, n.log[index] == before.log[index], "%s has lost %v", n.name, before.log[index]) {
+			break
+		}
+	}
+	n.agreed = before.agreed
+	n.earlierStart = max(before.earlierStart, before.start)
+}
+
+// beginWith takes the snapshot of a restored cluster as its first entry. It does nothing if the cluster has entries.
+func (c *raftCluster) beginWith(snapshot *raft.SnapshotMeta) {
+	if len(c.entries) > 0 {
+		return
+	}
+	e := &raftEntry{place: place{snapshot.Index, snapshot.Term}}
+	c.entries[e.place] = e
+	c.configure(e, snapshot.Configuration)
+	c.commitUpTo(e)
+	c.restored = e.members
+}
+
+func (i *Checker) checkSynced(n *raftNode, unsynced string) {
+	i.require(storedIsSynced, unsynced == "", "%s relies on %s, which a power failure would change", n.name, unsynced)
+}
+
+// valueStored records the durable value of a key of the stable store.
+func (i *Checker) valueStored(n *raftNode, key string, sealed []byte) {
+	const number, trailer = 8, 5
+	if len(sealed) < number+trailer {
+		return
+	}
+	value := sealed[:len(sealed)-trailer]
+	switch key {
+	case keyTerm:
+		term := binary.BigEndian.Uint64(value)
+		i.require(termNeverGoesBack, term >= n.term, "%s stores term %d after term %d", n.name, term, n.term)
+		n.term = term
+		n.entered[term] = termStart{n.end(), n.members()}
+	case keyVote:
+		i.voteStored(n, ballot{binary.BigEndian.Uint64(value), string(value[number:])})
+	case keyIdentity:
+		i.identityStored(n, value)
+	case keyMemories:
+		i.memoriesStored(n, value)
+	}
+}
+
+// checkNoWrite checks that an early write has ended before the node does something else (rules E5 and E6).
+func (i *Checker) checkNoWrite(n *raftNode, does string) {
+	i.require(writesKeepTheirOrder, n.writing == 0, "%s %s while it still writes entries", n.name, does)
+}
+
+// entriesStored records entries that a node has appended.
+func (i *Checker) entriesStored(n *raftNode, entries []*raft.Log) {
+	for _, e := range entries {
+		i.ownConfiguration(n.name, e)
+		_, follows := n.log[e.Index-1]
+		i.require(logContinuesSnapshot, follows || e.Index <= n.snapshot.index+1, "%s stores entry %d after a gap", n.name, e.Index)
+		if e.Index > 1 && n.cluster.terms[e.Term] == nil && n.cluster.entries[place{e.Index, e.Term}] == nil {
+			i.claimsTerm(n, e.Term) // the node has made the entry itself
+		}
+		entry, isNew := i.addEntry(n, e)
+		if e.Index == 1 {
+			i.checkFormation(n, entry.members)
+		}
+		t := n.cluster.terms[e.Term]
+		if t == nil || t.leader != n {
+			continue
+		}
+		if isNew && e.Type == raft.LogConfiguration {
+			i.checkChange(t, entry.members)
+		}
+		t.synced = entry
+		n.cluster.advanceCommit(t)
+	}
+}
+
+// deleting records entries that a node is about to delete. Unless a durable snapshot covers them, they must conflict with the log of
+// the node's leader. Its own entries do not, nor do those that were committed before it.
+func (i *Checker) deleting(n *raftNode, from, to uint64) {
+	needed := place{}
+	for index := min(to, n.lastStored.index); index >= max(from, 1); index-- {
+		e := n.cluster.entries[n.log[index]]
+		delete(n.log, index)
+		if e == nil || index <= n.snapshot.index {
+			continue
+		}
+		if to < n.lastStored.index || e.term == n.term || e.committedIn != 0 && e.committedIn <= n.term {
+			needed = e.place
+		}
+	}
+	i.require(committedStays, needed == place{}, "%s deletes %v in term %d, with a snapshot at %d", n.name, needed, n.term, n.snapshot.index)
+	if n.start == 0 && len(n.log) == 0 {
+		n.lastStored = place{} // Raft has not read the log yet
+	}
+}
+
+func (i *Checker) snapshotStored(n *raftNode, at place, unsynced string) {
+	i.checkSynced(n, unsynced)
+	i.require(stateNeverGoesBack, at.index > n.snapshot.index, "%s stores a snapshot at %v after one at %v", n.name, at, n.snapshot)
+	n.snapshot = at
+	n.cluster.disks[n.identity.Disk] = max(n.cluster.disks[n.identity.Disk], at.index)
+}
+
+// checkLogAtStart checks the log with which a process turns to other nodes (rule U4).
+func (i *Checker) checkLogAtStart(n *raftNode) {
+	same, overlaps := n.log[n.snapshot.index]
+	_, follows := n.log[n.snapshot.index+1]
+	continues := len(n.log) == 0 || overlaps && same == n.snapshot || !overlaps && follows
+	i.require(logContinuesSnapshot, continues || i.raft.rotten[n.name],
+		"%s starts with a log up to %v, which does not continue its snapshot at %v", n.name, n.lastStored, n.snapshot)
+}

@@ -1,0 +1,274 @@
+package monitors
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// The rules by which nodes accept each other.
+var (
+	identityIsDurable        = newRule("IdentityIsDurable")
+	clustersShareNoDisk      = newRule("ClustersShareNoDisk")
+	introductionComesFirst   = newRule("IntroductionComesFirst")
+	removedNodesStayOut      = newRule("RemovedNodesStayOut")
+	refusedDisksAreMute      = newRule("RefusedDisksAreMute")
+	oldCopiesStayOut         = newRule("OldCopiesStayOut")
+	memoriesLast             = newRule("MemoriesLast")
+	returningNodesWait       = newRule("ReturningNodesWait")
+	returningNodesAbstain    = newRule("ReturningNodesAbstain")
+	returningNodesKeepTheLog = newRule("ReturningNodesKeepTheLog")
+	strangersNeedAWitness    = newRule("StrangersNeedAWitness")
+)
+
+// waitForAllVoters is how long a new process waits for all voters: two seconds on the fastest clock of any scene.
+const waitForAllVoters = 1950 * time.Millisecond
+
+// diskRecord is what a disk stores about itself, or about the disk of another node.
+type diskRecord struct {
+	Disk, Cluster  string
+	Start, Process uint64
+	Term, Index    uint64
+}
+
+// covers reports whether r has all that an earlier record of the same disk had.
+func (r diskRecord) covers(earlier diskRecord) bool {
+	return r.Disk == earlier.Disk && r.Start >= earlier.Start && r.Term >= earlier.Term && r.Index >= earlier.Index
+}
+
+// acquaintances is what a process has told other nodes about itself, and what it has heard of them.
+type acquaintances struct {
+	// identity and memories are durable. recorded has the highest start that memories has had for each disk.
+	identity diskRecord
+	memories map[string]diskRecord
+	recorded map[string]uint64
+	// inherited has the memories that the process found, except those of disks that were replaced since.
+	inherited map[string]diskRecord
+	// outdated means that the disk is marked as an old copy, and condemned that the process found it so.
+	outdated, condemned bool
+	// start is the number of starts that the process has named, or 0. earlierStart is the last one of its predecessors.
+	start, earlierStart uint64
+	// agreed is the index of the last configuration that a process on this disk has applied.
+	agreed uint64
+
+	// returning means that the process, which began at opened, found data on its disk.
+	returning bool
+	opened    time.Duration
+	// takesPart is set when the process first uses a connection. heardTerms, heardEnds and heardMembers do not change afterwards.
+	takesPart bool
+	// met has the introduction on each connection. heardTerms has the lowest term in those of each node, heardEnds the oldest end of
+	// its log, and heardMembers their configurations.
+	met          map[uint64]*meeting
+	heardTerms   map[string]uint64
+	heardEnds    map[string]place
+	heardMembers []*memberList
+	// witnessed has the nodes that another one has named as members.
+	witnessed map[string]bool
+	// refusals has the times at which each node has refused this one, since either has last accepted the other.
+	refusals map[string][]time.Duration
+
+	// answered has raftRules.replies at the last reply of each node, and versions the cluster version that it supports.
+	answered map[string]uint64
+	versions map[string]uint32
+}
+
+// meeting is the introduction of another node, with what this one knew when it read it.
+type meeting struct {
+	end    StreamEnd
+	intro  *lockstepv1.Introduction
+	memory diskRecord
+	agreed uint64
+	// known means that this node's log named the other one.
+	known  bool
+	judged bool
+}
+
+func (a *acquaintances) init(now time.Duration, hasData bool) {
+	*a = acquaintances{
+		returning: hasData, opened: now, recorded: map[string]uint64{}, met: map[uint64]*meeting{},
+		heardTerms: map[string]uint64{}, answered: map[string]uint64{}, versions: map[string]uint32{},
+		refusals: map[string][]time.Duration{}, heardEnds: map[string]place{}, witnessed: map[string]bool{},
+	}
+}
+
+func (i *Checker) identityStored(n *raftNode, value []byte) {
+	var is struct {
+		diskRecord
+		Outdated string
+	}
+	if json.Unmarshal(value, &is) != nil {
+		return // the node does not start
+	}
+	was := n.identity
+	i.require(clustersShareNoDisk, (was.Disk == "" || is.Disk == was.Disk) && (was.Cluster == "" || is.Cluster == was.Cluster),
+		"%s changes its identity from %v to %v", n.name, was, is)
+	n.identity = is.diskRecord
+	n.outdated = is.Outdated != ""
+	n.cluster = i.raft.cluster(is.Cluster)
+	if _, joined := n.cluster.disks[is.Disk]; !joined {
+		n.cluster.disks[is.Disk] = 0
+	}
+}
+
+func (i *Checker) memoriesStored(n *raftNode, value []byte) {
+	before := n.memories
+	n.memories = nil
+	_ = json.Unmarshal(value, &n.memories) // otherwise the node does not start
+	for _, m := range n.memories {
+		n.recorded[m.Disk] = max(n.recorded[m.Disk], m.Start)
+	}
+	for _, peer := range slices.Sorted(maps.Keys(before)) {
+		was, is := before[peer], n.memories[peer]
+		if is.Disk != "" && is.Disk != was.Disk {
+			delete(n.inherited, peer)
+			continue
+		}
+		i.require(memoriesLast, is.covers(was), "%s stores %v about %s, after %v", n.name, is, peer, was)
+	}
+}
+
+// tellsMemory checks what a node tells another one about that one's disk.
+func (i *Checker) tellsMemory(n *raftNode, peer string, m *lockstepv1.DiskMemory) {
+	if found, has := n.inherited[peer]; has {
+		says := diskRecord{Disk: m.GetDisk(), Start: m.GetStart(), Term: m.GetTerm(), Index: m.GetIndex()}
+		i.require(memoriesLast, says.covers(found), "%s remembers %v about %s, but found %v on its disk", n.name, says, peer, found)
+	}
+}
+
+// checkFormation checks the first entry of a log.
+func (i *Checker) checkFormation(n *raftNode, founders *memberList) {
+	for _, m := range founders.servers {
+		_, agreed := n.cluster.disks[m.disk]
+		i.require(clustersShareNoDisk, agreed && n.identity.Cluster != "", "%s begins a log before %s has agreed durably", n.name, m.node)
+	}
+}
+
+func (i *Checker) introducesItself(n *raftNode, intro *lockstepv1.Introduction) {
+	if n.start == 0 {
+		i.checkLogAtStart(n)
+	}
+	i.require(oldCopiesStayOut, !n.condemned, "%s starts on a disk that is marked as an old copy", n.name)
+	n.start = intro.GetStart()
+	says := diskRecord{Disk: intro.GetDisk(), Cluster: cmp.Or(intro.GetClusterId(), n.identity.Cluster), Start: n.start}
+	i.require(identityIsDurable, says == n.identity, "%s introduces itself as %v, but its disk has %v", n.name, says, n.identity)
+	i.require(identityIsDurable, n.start > n.earlierStart, "%s names start %d, after a process with %d", n.name, n.start, n.earlierStart)
+	i.checkNamedTerm(n, intro.GetTerm())
+}
+
+func (n *raftNode) readsIntroduction(end StreamEnd, intro *lockstepv1.Introduction) {
+	peer := end.PeerIdentity.Node
+	n.met[end.Conn] = &meeting{end: end, intro: intro, memory: n.memories[peer], agreed: n.agreed, known: n.knows(peer)}
+	for _, m := range intro.GetMembers() {
+		n.witnessed[m.GetNode()] = n.witnessed[m.GetNode()] || m.GetNode() != peer
+	}
+	if intro.GetClusterId() != "" && intro.GetClusterId() != n.identity.Cluster || n.takesPart {
+		return
+	}
+	if term, heard := n.heardTerms[peer]; !heard || intro.GetTerm() < term {
+		n.heardTerms[peer] = intro.GetTerm()
+	}
+	last := place{intro.GetLastIndex(), intro.GetLastTerm()}
+	if oldest, heard := n.heardEnds[peer]; !heard || last.before(oldest) {
+		n.heardEnds[peer] = last
+	}
+	if last.before(n.end()) {
+		return
+	}
+	newer := new(memberList)
+	for _, m := range intro.GetMembers() {
+		newer.servers = append(newer.servers, raftMember{memberDisk: memberDisk{node: m.GetNode()}, voter: m.GetVoter()})
+	}
+	n.heardMembers = append(n.heardMembers, newer)
+}
+
+// usesConnection checks a node that accepts another one's introduction or stream, or sends it a request of Raft.
+func (i *Checker) usesConnection(n *raftNode, end StreamEnd) {
+	peer, m := end.PeerIdentity.Node, n.met[end.Conn]
+	if m != nil && m.judged {
+		return
+	}
+	if !i.require(introductionComesFirst, m != nil, "%s talks to %s, which has not introduced itself on the connection", n.name, peer) {
+		return
+	}
+	m.judged = true
+	disk, start, cluster := m.intro.GetDisk(), m.intro.GetStart(), m.intro.GetClusterId()
+	i.require(introductionComesFirst, cluster == "" || cluster == n.identity.Cluster, "%s talks to %s of another cluster", n.name, peer)
+	listed := max(n.cluster.listed[memberDisk{peer, disk}], n.cluster.listed[memberDisk{peer, ""}])
+	i.require(removedNodesStayOut, listed >= max(m.agreed, 1),
+		"%s talks to %s with the disk %s, which no configuration from entry %d on admits", n.name, peer, disk, m.agreed)
+	if n.returning {
+		i.require(strangersNeedAWitness, m.known || n.knows(peer) || n.witnessed[peer],
+			"%s talks to %s, which neither its log nor a third node has named as a member", n.name, peer)
+	}
+	current := disk != m.memory.Disk || start > m.memory.Start || start == m.memory.Start && m.intro.GetProcess() == m.memory.Process
+	i.require(refusedDisksAreMute, current, "%s talks to start %d of %s, but remembers another process at %d",
+		n.name, start, peer, m.memory.Start)
+	i.require(refusedDisksAreMute, n.recorded[disk] >= start, "%s talks to start %d of %s before it has stored that", n.name, start, peer)
+	i.checkOwnDisk(n, peer, m.intro.GetMemory())
+	if !n.takesPart {
+		n.takesPart = true
+		i.checkReturn(n)
+	}
+}
+
+// knows reports whether a configuration in the node's log or snapshot names another node.
+func (n *raftNode) knows(node string) bool {
+	snapshot := n.cluster.entries[n.snapshot]
+	return n.members().everNamed(node) || snapshot != nil && snapshot.members.everNamed(node)
+}
+
+// checkOwnDisk checks that a node goes on only if its disk has all that another node remembers of it.
+func (i *Checker) checkOwnDisk(n *raftNode, peer string, m *lockstepv1.DiskMemory) {
+	if m.GetDisk() == n.identity.Disk {
+		i.require(refusedDisksAreMute, m.GetStart() <= n.identity.Start && m.GetTerm() <= n.term && m.GetIndex() <= n.end().index,
+			"%s goes on, although %s remembers more of its disk: start %d, term %d, entry %d", n.name, peer, m.GetStart(), m.GetTerm(), m.GetIndex())
+	}
+}
+
+// checkReturn checks a process that begins to take part. It may go by its own members, or by those of a newer log.
+func (i *Checker) checkReturn(n *raftNode) {
+	if !n.returning {
+		return
+	}
+	n.heardMembers = append(n.heardMembers, n.members())
+	waited := i.now() - n.opened
+	enough := slices.ContainsFunc(n.heardMembers, func(l *memberList) bool {
+		heard, all := l.count(n.heardBelow(math.MaxUint64))
+		return 2*heard > all && (heard == all || waited >= waitForAllVoters)
+	})
+	i.require(returningNodesWait, enough, "%s takes part %v after its start, and has heard only of %v", n.name, waited, n.heardTerms)
+}
+
+// checkAbstention checks that a process takes part only in elections that are later than the terms of those who let it return.
+func (i *Checker) checkAbstention(n *raftNode, term uint64) {
+	if n.returning {
+		later := slices.ContainsFunc(n.heardMembers, func(l *memberList) bool { return l.majority(n.heardBelow(term)) })
+		i.require(returningNodesAbstain, later, "%s votes in term %d, and heard of the terms %v at its start", n.name, term, n.heardTerms)
+	}
+}
+
+// checkCandidate checks a vote of a process that is too young to have gone on without any voter.
+func (i *Checker) checkCandidate(n *raftNode, candidate string, last place) {
+	if !n.returning || i.now()-n.opened >= waitForAllVoters {
+		return
+	}
+	complete := slices.ContainsFunc(n.heardMembers, func(l *memberList) bool {
+		covered, all := l.count(func(node string) bool { return !last.before(n.heardEnds[node]) })
+		return covered == all
+	})
+	i.require(returningNodesKeepTheLog, complete, "%s votes for %s, which has only %v, and heard of the logs %v at its start",
+		n.name, candidate, last, n.heardEnds)
+}
+
+// heardBelow selects this node, and those that were in an earlier term before it took part.
+func (n *raftNode) heardBelow(term uint64) func(node string) bool {
+	return func(node string) bool {
+		theirs, heard := n.heardTerms[node]
+		return node == n.name || heard && theirs < term
+	}
+}

@@ -1,0 +1,134 @@
+package monitors
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"lockstep/linearizability/history"
+	"lockstep/sim/monitors/serving"
+)
+
+// maxFindings limits the findings per rule, so that a noisy rule cannot hide the others.
+const maxFindings = 5
+
+// Report lists the checks and findings.
+type Report struct {
+	Findings []history.Finding `json:"findings,omitempty"`
+	// Checks counts, by oracle, the comparisons that could have failed.
+	Checks map[string]uint64 `json:"checks"`
+	// Rules counts, by rule, how often it applied.
+	Rules map[string]uint64 `json:"rules,omitempty"`
+}
+
+// Checker observes the nodes of one run from within. Its methods may be called from any goroutine.
+type Checker struct {
+	// silent contains the oracles that are switched off, which shows what each oracle is needed
+	// for.
+	silent map[string]bool
+	// events returns the number of events in the history.
+	events func() uint64
+	// now returns true time.
+	now func() time.Duration
+	// nodes contains the nodes of the cluster, if they are known.
+	nodes map[string]bool
+
+	// mu is never held during a call to a process's stores. A process can be paused inside such a
+	// call, and the world calls the Checker whenever it looks at its nodes.
+	mu     sync.Mutex
+	report Report
+	hash   hash
+	raft   raftRules
+	audits audits
+	// violations counts the findings in report, by rule.
+	violations map[string]int
+	// pipes has each direction of a stream under its tag, until the reader has read that.
+	pipes []*pipe
+
+	serving *serving.Monitor
+	// others are the results of Another.
+	others []*Checker
+}
+
+// New returns a Checker with the named oracles switched off.
+func New(silent ...string) *Checker {
+	i := &Checker{silent: map[string]bool{}, events: func() uint64 { return 0 }, report: Report{Checks: map[string]uint64{}}}
+	i.report.Rules = map[string]uint64{}
+	i.violations = map[string]int{}
+	i.now = func() time.Duration { return 0 }
+	for _, name := range silent {
+		i.silent[name] = true
+	}
+	i.hash.digests = map[moment]seenDigest{}
+	i.audits = audits{principals: map[uint64]string{}, next: map[string]int{}}
+	i.raft.init()
+	i.serving = i.newServing()
+	return i
+}
+
+// Another returns a Checker for another log: that of another cluster, or of this one after it has lost its data. The new Checker knows
+// no process yet. Its findings are part of this one's Report.
+func (i *Checker) Another() *Checker {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	other := New()
+	other.silent = i.silent
+	other.events = i.events
+	other.now = i.now
+	other.nodes = i.nodes
+	other.serving.InheritFaults(i.serving)
+	i.others = append(i.others, other)
+	return other
+}
+
+// Follow sets the function that returns the number of events in the history, which dates each
+// finding. It must be called before any other method.
+func (i *Checker) Follow(events func() uint64) { i.events = events }
+
+// SetClock sets the function that returns true time. It must be called before anything is observed.
+func (i *Checker) SetClock(now func() time.Duration) { i.now = now }
+
+// Renewed records that the cluster begins a new epoch. Its nodes have no log entry in common with those of
+// the earlier one.
+func (i *Checker) Renewed() {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	clear(i.raft.nodes)
+}
+
+// Report returns the checks and findings so far.
+func (i *Checker) Report() Report {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	all := Report{Findings: slices.Clone(i.report.Findings), Checks: maps.Clone(i.report.Checks), Rules: maps.Clone(i.report.Rules)}
+	for _, other := range i.others {
+		more := other.Report()
+		all.Findings = append(all.Findings, more.Findings...)
+		for oracle, n := range more.Checks {
+			all.Checks[oracle] += n
+		}
+		for rule, n := range more.Rules {
+			all.Rules[rule] += n
+		}
+	}
+	return all
+}
+
+// checked counts a comparison. The caller holds mu.
+func (i *Checker) checked(oracle string) {
+	if !i.silent[oracle] {
+		i.report.Checks[oracle]++
+	}
+}
+
+// found records a violation. The caller holds mu.
+func (i *Checker) found(oracle, rule, format string, args ...any) {
+	if i.silent[oracle] || i.violations[rule] >= maxFindings {
+		return
+	}
+	i.violations[rule]++
+	says := rule + ": " + fmt.Sprintf(format, args...)
+	i.report.Findings = append(i.report.Findings, history.Finding{Oracle: oracle, Rule: rule, Says: says, After: i.events()})
+}

@@ -1,0 +1,130 @@
+package monitors
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/transport"
+)
+
+// nodeStream follows one end of a stream between two nodes, for the rules of Raft and of identities.
+type nodeStream struct {
+	checker *Checker
+	node    *raftNode
+	end     StreamEnd
+	// hello is nil until the opener's first message. welcomed is set by the first one of the other side.
+	hello    *lockstepv1.Hello
+	welcomed bool
+	// calls has Raft's unanswered requests, the oldest first. installing means that the opener now sends the data of a snapshot.
+	calls      []raftCall
+	installing bool
+}
+
+// nodeMonitors returns the monitor of a stream if it connects a node of the cluster with any other node.
+func (i *Checker) nodeMonitors(end StreamEnd) []streamMonitor {
+	n := i.raft.nodes[end.Host]
+	if n == nil || end.PeerIdentity.Node == "" {
+		return nil
+	}
+	return []streamMonitor{&nodeStream{checker: i, node: n, end: end}}
+}
+
+func (s *nodeStream) sent(payload []byte)     { s.message(payload, s.end.Opener) }
+func (s *nodeStream) received(payload []byte) { s.message(payload, !s.end.Opener) }
+
+func (s *nodeStream) message(payload []byte, fromOpener bool) {
+	switch {
+	case fromOpener && s.hello == nil:
+		s.hello = new(lockstepv1.Hello)
+		_ = proto.Unmarshal(payload, s.hello) // a malformed one opens nothing
+		s.introduction(s.hello.GetIntroduction(), s.end.Opener)
+	case !fromOpener && !s.welcomed:
+		s.welcomed = true
+		s.welcome(payload)
+	case s.hello.GetKind() != lockstepv1.Hello_KIND_PEER:
+	case s.end.Purpose == transport.PurposeHeartbeat:
+		if s.end.Opener && !fromOpener {
+			s.peerReply(payload)
+		}
+	case !fromOpener:
+		s.raftReply(parseRaftMessage(payload))
+	case !s.installing:
+		s.raftRequest(parseRaftMessage(payload))
+	}
+}
+
+func (s *nodeStream) introduction(intro *lockstepv1.Introduction, own bool) {
+	switch {
+	case intro.GetDisk() == "":
+	case own:
+		s.checker.introducesItself(s.node, intro)
+		s.checker.checkDial(s.node, s.end)
+		s.checker.tellsMemory(s.node, s.end.PeerIdentity.Node, intro.GetMemory())
+	default:
+		s.node.readsIntroduction(s.end, intro)
+	}
+}
+
+func (s *nodeStream) welcome(payload []byte) {
+	var welcome lockstepv1.Welcome
+	if proto.Unmarshal(payload, &welcome) != nil {
+		return
+	}
+	s.introduction(welcome.GetIntroduction(), !s.end.Opener)
+	onlyAsks := s.hello.GetIntroduction() != nil && s.hello.GetIntroduction().GetDisk() == ""
+	switch peer := s.end.PeerIdentity.Node; {
+	case s.hello.GetIntroduction().GetDisk() == "":
+	case welcome.GetProblem() == nil:
+		delete(s.node.refusals, peer)
+	case s.end.Opener:
+		s.checker.refused(s.node, peer)
+	}
+	if !s.end.Opener && welcome.GetProblem() == nil && !onlyAsks {
+		s.checker.usesConnection(s.node, s.end)
+	}
+}
+
+func (s *nodeStream) raftRequest(request raftMessage) {
+	s.installing = request.kind == raftInstall
+	if !s.end.Opener {
+		s.calls = append(s.calls, s.node.readsRequest(request))
+		if request.commit > 0 {
+			s.checker.serving.ToldOfCommit(s.node.name)
+		}
+		return
+	}
+	s.calls = append(s.calls, raftCall{raftMessage: request})
+	s.checker.usesConnection(s.node, s.end)
+	s.checker.sendsRequest(s.node, request)
+}
+
+func (s *nodeStream) raftReply(reply raftMessage) {
+	if len(s.calls) == 0 {
+		return
+	}
+	call := s.calls[0]
+	s.calls = s.calls[1:]
+	switch peer := s.end.PeerIdentity.Node; {
+	case reply.kind != call.kind+1: // a failure
+	case !s.end.Opener:
+		s.checker.sendsReply(s.node, peer, call, reply)
+	case reply.success:
+		s.node.readsSuccess(peer, call.raftMessage)
+	}
+}
+
+func (s *nodeStream) peerReply(payload []byte) {
+	var reply lockstepv1.PeerReply
+	if proto.Unmarshal(payload, &reply) != nil {
+		return
+	}
+	n, peer := s.node, s.end.PeerIdentity.Node
+	s.checker.raft.replies++
+	n.answered[peer] = s.checker.raft.replies
+	if abilities := reply.GetAbilities(); abilities != nil {
+		n.versions[peer] = max(n.versions[peer], abilities.GetMaxClusterVersion())
+	}
+	if view := reply.GetView(); view.GetMissesLeader() {
+		n.leaderIsMissed(ballot{view.GetTerm(), peer})
+	}
+}

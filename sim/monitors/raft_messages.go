@@ -1,0 +1,70 @@
+package monitors
+
+import (
+	"encoding/binary"
+
+	"github.com/hashicorp/raft"
+)
+
+// The first bytes of Raft's messages; see nodes/group/raftwire/codec.go. That of a reply is one more than that of its request.
+const (
+	raftAppend     = 1
+	raftVote       = 3
+	raftPreVote    = 5
+	raftTimeoutNow = 7
+	raftInstall    = 9
+)
+
+// raftMessage has the fields of a request or reply that the monitors need. They do not use raftwire's decoder, which is under test.
+type raftMessage struct {
+	kind byte
+	term uint64
+	// last is the end of an append, of a snapshot, or of a candidate's log.
+	last place
+	// An append begins after previous. special is its last entry that is not a command.
+	previous, special place
+	commit            uint64
+	success           bool
+}
+
+// varints reads the fields of a message. It returns zeros beyond the end.
+type varints []byte
+
+func (v *varints) next() uint64 {
+	value, n := binary.Uvarint(*v)
+	*v = (*v)[max(n, 0):]
+	return value
+}
+
+func (v *varints) skipBytes() {
+	n := v.next()
+	*v = (*v)[min(n, uint64(len(*v))):]
+}
+
+func parseRaftMessage(payload []byte) raftMessage {
+	v := varints(payload)
+	m := raftMessage{kind: byte(v.next())}
+	if m.kind == raftInstall {
+		v.next() // the version
+	}
+	m.term = v.next()
+	switch m.kind {
+	case raftAppend:
+		m.previous = place{v.next(), v.next()}
+		m.commit = v.next()
+		m.last = m.previous
+		for left := v.next(); left > 0 && len(v) > 0; left-- {
+			m.last = place{m.last.index + 1, v.next()}
+			if raft.LogType(v.next()) != raft.LogCommand {
+				m.special = m.last
+			}
+			v.skipBytes() // the data
+			v.skipBytes() // the extensions
+		}
+	case raftVote, raftPreVote, raftInstall:
+		m.last = place{v.next(), v.next()}
+	case raftAppend + 1, raftVote + 1, raftPreVote + 1, raftInstall + 1:
+		m.success = payload[len(payload)-1]&1 != 0
+	}
+	return m
+}

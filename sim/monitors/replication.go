@@ -1,0 +1,114 @@
+package monitors
+
+// The rules of Raft's requests and replies.
+var (
+	termIsDurable          = newRule("TermIsDurable")
+	oldTermsAreRefused     = newRule("OldTermsAreRefused")
+	confirmedIsDurable     = newRule("ConfirmedIsDurable")
+	onlyCommandsLeaveEarly = newRule("OnlyCommandsLeaveEarly")
+	commitWithinTheAppend  = newRule("CommitWithinTheAppend")
+	leadersSendTheirOwnLog = newRule("LeadersSendTheirOwnLog")
+	snapshotProvesItsEnd   = newRule("SnapshotProvesItsEnd")
+)
+
+// raftCall is a request that waits for its reply.
+type raftCall struct {
+	raftMessage
+	// stale means that the receiver was in a later term when it read the request. afterSnapshot means that its log began right after
+	// the entry before the append.
+	stale, afterSnapshot bool
+}
+
+func (i *Checker) sendsRequest(n *raftNode, request raftMessage) {
+	switch request.kind {
+	case raftAppend:
+		i.checkTerm(n, request.term)
+		t := i.claimsTerm(n, request.term)
+		t.announced = max(t.announced, request.commit)
+		i.reliesOn(n, "announces the commit of", request.commit)
+		i.require(commitWithinTheAppend, request.commit <= request.last.index,
+			"%s sends the commit index %d in an append that ends at %d", n.name, request.commit, request.last.index)
+		i.require(leadersSendTheirOwnLog, request.last.term <= request.term, "%s sends %v in term %d", n.name, request.last, request.term)
+		if request.special.index != 0 {
+			i.require(onlyCommandsLeaveEarly, n.cluster.entries[request.special] != nil,
+				"%s sends %v, which is not a command, before it has synced it", n.name, request.special)
+		}
+	case raftInstall:
+		i.claimsTerm(n, request.term)
+	case raftVote:
+		i.checkTerm(n, request.term)
+		i.asksForVote(n, request)
+	}
+}
+
+func (n *raftNode) readsRequest(request raftMessage) raftCall {
+	if request.kind == raftTimeoutNow {
+		n.mandates++
+	}
+	if request.kind == raftInstall {
+		n.installs[request.last]++
+	}
+	_, inLog := n.log[request.previous.index]
+	settled := n.deleting == 0 && n.holds(n.end()) // otherwise Raft looks for entries that are gone
+	return raftCall{request, request.term < n.term, n.snapshot.index > 0 && request.previous == n.snapshot && !inLog && settled}
+}
+
+func (i *Checker) sendsReply(n *raftNode, to string, call raftCall, reply raftMessage) {
+	if call.afterSnapshot && call.previous == n.snapshot && call.term == n.term {
+		i.require(snapshotProvesItsEnd, reply.success, "%s refuses an append after %v, where its snapshot ends", n.name, n.snapshot)
+	}
+	if !reply.success {
+		return
+	}
+	i.require(oldTermsAreRefused, !call.stale, "%s is in term %d, and accepts a request of %s for term %d", n.name, n.term, to, call.term)
+	switch call.kind {
+	case raftAppend:
+		i.checkTerm(n, call.term)
+		i.checkConfirmation(n, to, call)
+	case raftInstall:
+		i.checkConfirmation(n, to, call)
+	case raftVote:
+		i.checkTerm(n, call.term)
+		i.grantsVote(n, to, call.raftMessage)
+	}
+}
+
+// checkConfirmation checks a success. The leader of a later term may have replaced the entries while the reply was being sent.
+func (i *Checker) checkConfirmation(n *raftNode, leader string, call raftCall) {
+	if call.last.index > 0 && n.term <= call.term {
+		i.require(confirmedIsDurable, n.holds(call.last), "%s confirms %v to %s, but has not synced it", n.name, call.last, leader)
+	}
+}
+
+func (n *raftNode) readsSuccess(from string, request raftMessage) {
+	switch request.kind {
+	case raftAppend, raftInstall:
+		if t := n.cluster.terms[request.term]; t != nil && request.last.term == request.term {
+			t.confirmed[from] = max(t.confirmed[from], request.last.index)
+			n.cluster.advanceCommit(t)
+		}
+	case raftVote:
+		n.votes[ballot{request.term, from}] = true
+	case raftPreVote:
+		n.preVotes[ballot{request.term, from}] = true
+	}
+}
+
+// InTerm records the term that a running node reports.
+func (i *Checker) InTerm(node string, term uint64) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if n := i.raft.nodes[node]; n != nil {
+		i.checkNamedTerm(n, term)
+	}
+}
+
+// checkNamedTerm checks the term that a node calls its own. It may forget the first one, in which nobody votes.
+func (i *Checker) checkNamedTerm(n *raftNode, term uint64) {
+	i.checkTerm(n, term)
+	i.require(termNeverGoesBack, max(term, 1) >= n.openedIn, "%s is in term %d, and its disk was in term %d", n.name, term, n.openedIn)
+}
+
+func (i *Checker) checkTerm(n *raftNode, term uint64) {
+	i.require(termIsDurable, term <= n.term, "%s acts in term %d, but its disk is in term %d", n.name, term, n.term)
+}

@@ -1,0 +1,34 @@
+package monitors
+
+import (
+	"slices"
+
+	"lockstep/linearizability/history"
+	"lockstep/sim/monitors/serving"
+)
+
+// A rule is something that the design requires of nodes or clients. It has the name of its invariant in the specifications, if
+// there is one. Its monitor is the code that calls [Checker.require] with it. docs/verification.md lists all rules.
+type rule string
+
+// declared holds the names of all rules. It does not change after the package is initialized.
+var declared []string
+
+// newRule declares a rule. It must be called only to initialize a package variable.
+func newRule(name string) rule {
+	declared = append(declared, name)
+	return rule(name)
+}
+
+// Rules returns the sorted names of all rules that the protocol-rules oracle checks.
+func Rules() []string { return slices.Sorted(slices.Values(slices.Concat(declared, serving.Rules()))) }
+
+// require counts a moment at which a rule applies, and records a finding unless the rule was kept. It returns kept. The caller holds mu.
+func (i *Checker) require(r rule, kept bool, format string, args ...any) bool {
+	i.checked(history.OracleProtocolRules)
+	i.report.Rules[string(r)]++
+	if !kept {
+		i.found(history.OracleProtocolRules, string(r), format, args...)
+	}
+	return kept
+}

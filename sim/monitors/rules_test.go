@@ -1,0 +1,34 @@
+package monitors
+
+import (
+	"os"
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestTableHasEachRuleOnce(t *testing.T) {
+	text, err := os.ReadFile("../../docs/verification.md")
+	require.NoError(t, err)
+	var listed []string
+	for _, row := range regexp.MustCompile(`\| \[(\w+)\]\(\.\./sim/monitors/([\w/]+\.go)\) \|`).FindAllStringSubmatch(string(text), -1) {
+		listed = append(listed, row[1])
+		source, err := os.ReadFile(row[2])
+		require.NoError(t, err)
+		assert.Contains(t, string(source), `newRule("`+row[1]+`")`)
+	}
+	assert.ElementsMatch(t, Rules(), listed)
+}
+
+func TestNoisyRuleDoesNotHideOthers(t *testing.T) {
+	checker := New()
+	for range 100 {
+		checker.require("Noisy", false, "violated")
+	}
+	checker.require("Quiet", false, "violated")
+	findings := checker.Report().Findings
+	require.Len(t, findings, maxFindings+1)
+	assert.Equal(t, "Quiet", findings[maxFindings].Rule)
+}

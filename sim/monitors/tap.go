@@ -1,0 +1,98 @@
+package monitors
+
+import (
+	"encoding/binary"
+
+	"lockstep/transport"
+)
+
+// StreamEnd describes one end of a stream.
+type StreamEnd struct {
+	// Host is the machine at this end, and Peer that at the other.
+	Host, Peer string
+	// PeerIdentity is what the transport has authenticated.
+	PeerIdentity transport.Peer
+	// Process and Conn identify the process at this end, and this end of the connection. Both are unique within a run.
+	Process, Conn uint64
+	Purpose       transport.Purpose
+	// Opener is set at the end that has opened the stream.
+	Opener bool
+	// Dialed is the address that this end has dialed, or "". Closed is closed when the connection ends.
+	Dialed string
+	Closed <-chan struct{}
+}
+
+// A streamMonitor sees the messages at one end of a stream. Its methods are called with mu held, and must not keep the payload.
+type streamMonitor interface {
+	// sent is called when the process begins to write the end of a message, so before anybody can have received it.
+	sent(payload []byte)
+	// received is called when the process has read the end of a message, before it can act on it.
+	received(payload []byte)
+}
+
+// Tap passes the plaintext at one end of a stream to the monitors.
+type Tap struct {
+	checker  *Checker
+	monitors []streamMonitor
+	in, out  splitter
+}
+
+// Tap returns the tap for a new end of a stream.
+func (i *Checker) Tap(end StreamEnd) *Tap {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return &Tap{checker: i, monitors: i.monitorsOf(end)}
+}
+
+// monitorsOf returns the monitors whose rules concern a stream. The caller holds mu.
+func (i *Checker) monitorsOf(end StreamEnd) []streamMonitor {
+	return append(i.nodeMonitors(end), i.servingMonitors(end)...)
+}
+
+// Sending records bytes that the process is about to write.
+func (t *Tap) Sending(p []byte) { t.pass(&t.out, p, streamMonitor.sent) }
+
+// Received records bytes that the process has read.
+func (t *Tap) Received(p []byte) { t.pass(&t.in, p, streamMonitor.received) }
+
+func (t *Tap) pass(s *splitter, p []byte, tell func(streamMonitor, []byte)) {
+	if len(t.monitors) == 0 {
+		return
+	}
+	t.checker.mu.Lock()
+	defer t.checker.mu.Unlock()
+	s.split(p, func(payload []byte) {
+		for _, m := range t.monitors {
+			tell(m, payload)
+		}
+	})
+}
+
+// splitter splits one direction of a stream into messages. It does not use transport.FrameReader, which is under test.
+type splitter struct {
+	rest    []byte // the beginning of the next frame
+	message []byte // the payloads of earlier frames of the current message
+}
+
+// split calls yield with each message that p completes.
+func (s *splitter) split(p []byte, yield func(payload []byte)) {
+	const continues = 1 << 31
+	s.rest = append(s.rest, p...)
+	unread := s.rest
+	for len(unread) >= transport.FrameHeader {
+		header := binary.BigEndian.Uint32(unread)
+		end := transport.FrameHeader + int(header&^continues)
+		if len(unread) < end {
+			break
+		}
+		s.message = append(s.message, unread[transport.FrameHeader:end]...)
+		unread = unread[end:]
+		if header&continues == 0 {
+			yield(s.message)
+			s.message = s.message[:0]
+		}
+	}
+	if len(unread) < len(s.rest) {
+		s.rest = append(s.rest[:0], unread...)
+	}
+}

@@ -1,0 +1,128 @@
+package monitors
+
+import (
+	"time"
+
+	"lockstep/transport"
+)
+
+// The rules of transport/tcp/DESIGN.md.
+var (
+	// A sender has credit for every byte and every stream, and sends no data after its end or reset.
+	creditRespected = newRule("CreditRespected")
+	// The credit for what was read or abandoned comes back.
+	creditComesBack = newRule("CreditComesBack")
+	// A receiver gives no more credit than its limits allow.
+	windowBounded = newRule("WindowBounded")
+	// What a process has written, ended or reset is sent at once.
+	nothingHeldBack = newRule("NothingHeldBack")
+	// Other data fills the socket's queue only so far that heartbeats need not wait.
+	heartbeatsPassData = newRule("HeartbeatsPassData")
+	// A silent peer is pinged, and a ping is answered.
+	silenceIsProbed = newRule("SilenceIsProbed")
+	// A connection ends with its socket, or when the peer has been silent for the idle timeout.
+	deadPeerNoticed = newRule("DeadPeerNoticed")
+)
+
+func (w *wire) require(r rule, kept bool, format string, numbers ...int) {
+	w.of.require(w.conn, r, kept, format, numbers...)
+}
+
+// checkSent checks a frame that was just entered into the accounts of f.
+func (w *wire) checkSent(h frameHeader, f *flow) {
+	if h.kind == frameOpen || h.kind == frameData {
+		w.require(creditRespected, f.out.credit() >= 0 && !f.out.ended && !f.out.reset,
+			"stream %d is used after its end or beyond its credit: %d of %d", int(f.id), f.out.used, f.out.granted)
+	}
+	s := f.stream
+	if s == nil || h.kind != frameData {
+		return
+	}
+	w.require(heartbeatsPassData, w.hasRoom(s), "stream %d sends although %d bytes wait for the kernel", int(f.id), int(w.backlog.Int()))
+	if !f.in.ended && !f.in.reset { // all credit that is due travels before this frame
+		w.require(creditComesBack, 2*(f.in.granted-s.reads.bytes) >= w.window,
+			"the window of stream %d has shrunk from %d to %d bytes", int(f.id), w.window, f.in.granted-s.reads.bytes)
+	}
+}
+
+// hasRoom reports whether the queue of the socket is short enough for a stream.
+func (w *wire) hasRoom(s *checkedStream) bool {
+	const urgentBacklog = 64 << 10
+	if s.Purpose() == transport.PurposeHeartbeat {
+		return w.backlog.Int() < urgentBacklog
+	}
+	return int(w.backlog.Int()) < w.of.Record
+}
+
+// inspectStream checks a stream of an open connection while all goroutines wait.
+func (w *wire) inspectStream(s *checkedStream) {
+	f, id := s.flow, int(s.flow.id)
+	toldOfEnd := f.out.ended || f.out.reset || f.in.reset || !f.announced
+	toldOfReset := f.out.reset || f.in.reset || !f.announced || f.in.ended && f.out.ended
+	w.require(nothingHeldBack, f.out.used >= s.writes.bytes && (!s.out.closed || toldOfEnd) && (!s.resetHere || toldOfReset),
+		"data, the end or the reset of stream %d was not sent; %d of %d bytes were", id, f.out.used, s.writes.bytes)
+	if s.over() {
+		delete(w.flows, f.id)
+		return
+	}
+	drained := f.in.used == s.reads.bytes && !f.in.ended && !f.in.reset
+	if s.reads.waiting > 0 {
+		w.require(noCallStalls, drained, "the reader of stream %d waits, although data, the end or a reset has arrived", id)
+	}
+	if s.writes.waiting > 0 {
+		mustWait := f.out.credit() == 0 && f.out.blocked || !w.hasRoom(s)
+		w.require(noCallStalls, mustWait && !f.in.reset,
+			"the writer of stream %d waits with a credit of %d bytes, without asking for more, or after a reset", id, f.out.credit())
+	}
+	if drained && f.in.blocked {
+		w.require(creditComesBack, f.in.credit() > 0, "the peer waits for credit on stream %d, although all its data was read", id)
+	}
+	limit := w.of.TCP.MaxStreamWindow
+	if w.conn.Peer().Node == "" {
+		limit = w.of.TCP.StreamWindow
+	}
+	w.require(windowBounded, f.in.granted-s.reads.bytes <= limit && (s.reads.bytes > 0 || f.in.granted == w.window),
+		"stream %d has got credit for %d bytes, but only %d were read", id, f.in.granted, s.reads.bytes)
+}
+
+// inspect checks an open connection while all goroutines wait.
+func (w *wire) inspect(c *checkedConn, now time.Time) {
+	w.inspectStreamCredit(c)
+	silence, cfg := min(now.Sub(w.heard), w.of.Running()), w.of.TCP
+	if w.encrypted {
+		silence = min(silence, w.of.Healthy(c.Peer())-aftermath) // a part of a TLS record is a sign of life that the monitor does not see
+	}
+	slack := cfg.KeepAlive + time.Millisecond // a step to notice the last bytes, and one for rounding
+	w.require(silenceIsProbed, !w.owesPong && (w.pinged || silence <= cfg.KeepAlive+slack/2),
+		"a ping or a pong is missing after %d ms of silence", int(silence.Milliseconds()))
+	w.require(deadPeerNoticed, !w.broken && silence <= cfg.IdleTimeout+slack,
+		"the connection outlasts its socket, or %d ms of silence", int(silence.Milliseconds()))
+}
+
+func (w *wire) inspectStreamCredit(c *checkedConn) {
+	credit, offered, unaccepted := w.whole.out.credit(), w.whole.in.credit(), w.whole.in.used-c.accepted
+	for _, s := range c.streams {
+		if !s.flow.announced {
+			credit--
+		}
+	}
+	counted := int(w.streamCredit.Int())
+	w.require(creditComesBack, counted == credit, "the transport counts credit for %d streams, but has %d", counted, credit)
+	theirs, open := int(w.theirs.Int()), len(c.streams)+unaccepted
+	w.require(creditComesBack, 0 <= theirs && theirs <= open, "the transport counts %d streams of the peer, but %d are open", theirs, open)
+	if offered == 0 {
+		w.require(creditComesBack, unaccepted > 0 || len(c.streams) >= w.of.TCP.MaxStreams,
+			"the peer may open no stream, although only %d are open", len(c.streams))
+	}
+	limit := w.of.TCP.MaxStreams
+	if c.Peer().Node == "" {
+		limit = min(limit, w.of.MaxAnnounced)
+	}
+	w.require(windowBounded, offered+unaccepted <= limit, "%d streams may wait to be accepted, more than %d", offered+unaccepted, limit)
+	if c.accepting > 0 {
+		w.require(noCallStalls, unaccepted == 0, "AcceptStream waits, although %d streams have arrived", unaccepted)
+	}
+	if len(c.opening) > 0 {
+		w.require(noCallStalls, credit == 0, "OpenStream waits with credit for %d streams", credit)
+	}
+}

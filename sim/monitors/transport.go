@@ -1,0 +1,246 @@
+package monitors
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/sim/leakcheck"
+	"lockstep/sim/sandbox"
+	"lockstep/transport"
+	"lockstep/transport/tcp"
+)
+
+var (
+	// No call on a stream or connection goes on waiting when what it waits for has happened.
+	noCallStalls = newRule("NoCallStalls")
+	// A connection is lost only after a fault of its link or of one of its processes.
+	healthyConnectionKept = newRule("HealthyConnectionKept")
+)
+
+// Surroundings is what the world knows about a process that has a transport. The functions are called only during Inspect.
+type Surroundings struct {
+	Host   string
+	IsNode bool
+	// Clock is the clock of the transport's deadlines and timeouts.
+	Clock clockwork.Clock
+	// TCP is the configuration of transport/tcp. Record and MaxAnnounced are the values of its constants.
+	TCP                  tcp.Config
+	Record, MaxAnnounced int
+	// Running returns the time since the process was last paused.
+	Running func() time.Duration
+	// Healthy returns the time since a fault has last affected the process, a peer, or the links between them.
+	Healthy func(transport.Peer) time.Duration
+}
+
+// Transport checks that the transport of one process keeps the contract of package transport.
+type Transport struct {
+	Surroundings
+	checker *Checker
+
+	// Guarded by checker.mu. wires has the TCP connections that the process has not got yet, and conns the connections that it has.
+	wires map[transport.Conn]*wire
+	conns []*checkedConn
+}
+
+// Transport returns the monitor for the transport of a new process.
+func (i *Checker) Transport(s Surroundings) *Transport {
+	return &Transport{Surroundings: s, checker: i, wires: map[transport.Conn]*wire{}}
+}
+
+// Network returns a network whose calls are checked. It can talk only to others of its kind.
+func (t *Transport) Network(n transport.Network) transport.Network { return checkedNetwork{n, t} }
+
+// Inspect checks that the transport has done all that is due. The process must not be paused, and all other goroutines must wait.
+func (t *Transport) Inspect() {
+	now := t.Clock.Now()
+	t.locked(func() {
+		t.conns = slices.DeleteFunc(t.conns, func(c *checkedConn) bool {
+			c.inspect(now)
+			return c.ended()
+		})
+	})
+}
+
+// Open counts the open connections and streams of the process. It has the same conditions as Inspect.
+func (t *Transport) Open() leakcheck.Counts {
+	t.Inspect()
+	counts := leakcheck.Counts{}
+	t.locked(func() {
+		for _, c := range t.conns {
+			kind := "open.node"
+			if c.Peer().Node == "" {
+				kind = "open.client"
+			}
+			counts[kind+".connections"]++
+			counts.Max(kind+".streams", len(c.streams))
+			counts["open.connections"]++
+			counts["open.streams"] += len(c.streams)
+		}
+	})
+	return counts
+}
+
+// locked calls f with checker.mu held. f must not call the transport, which calls the monitor under its own locks.
+func (t *Transport) locked(f func()) {
+	t.checker.mu.Lock()
+	defer t.checker.mu.Unlock()
+	f()
+}
+
+// waiting counts a call until the returned function is called.
+func (t *Transport) waiting(calls *int) (returned func()) {
+	t.locked(func() { *calls++ })
+	return func() { t.locked(func() { *calls-- }) }
+}
+
+// park counts a parked caller like a call that waits.
+func (t *Transport) park(on any, calls *int, ready func()) bool {
+	returned := t.waiting(calls)
+	parked := sandbox.Park(on, func() {
+		returned()
+		ready()
+	})
+	if !parked {
+		returned()
+	}
+	return parked
+}
+
+type checkedNetwork struct {
+	transport.Network
+	of *Transport
+}
+
+func (n checkedNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
+	return n.of.conn(n.Network.Dial(ctx, address))
+}
+
+func (n checkedNetwork) Listen(address string) (transport.Listener, error) {
+	l, err := n.Network.Listen(address)
+	if err != nil {
+		return nil, err
+	}
+	return checkedListener{l, n.of}, nil
+}
+
+type checkedListener struct {
+	transport.Listener
+	of *Transport
+}
+
+func (l checkedListener) Accept(ctx context.Context) (transport.Conn, error) {
+	return l.of.conn(l.Listener.Accept(ctx))
+}
+
+// checkedConn is one end of a connection. Its fields are guarded by Checker.mu.
+type checkedConn struct {
+	transport.Conn
+	of    *Transport
+	began time.Time
+	// wire is nil unless the monitor sees the frames.
+	wire *wire
+	// streams has those that were not over at the last inspection.
+	streams []*checkedStream
+	// opening has the contexts of the calls of OpenStream that have not returned, and accepting counts those of AcceptStream.
+	opening   []*context.Context
+	accepting int
+	// opened and accepted count the streams that these calls have returned.
+	opened, accepted int
+}
+
+func (t *Transport) conn(inner transport.Conn, err error) (transport.Conn, error) {
+	if err != nil {
+		return nil, err
+	}
+	c := &checkedConn{Conn: inner, of: t, began: t.Clock.Now()}
+	t.locked(func() {
+		c.wire = t.wires[inner]
+		delete(t.wires, inner)
+		t.conns = append(t.conns, c)
+	})
+	return c, nil
+}
+
+func (c *checkedConn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
+	c.of.locked(func() { c.opening = append(c.opening, &ctx) })
+	inner, err := c.Conn.OpenStream(ctx, purpose)
+	c.of.locked(func() {
+		c.opening = slices.DeleteFunc(c.opening, func(other *context.Context) bool { return other == &ctx })
+	})
+	if err != nil {
+		return nil, err
+	}
+	return c.stream(inner, &c.opened), nil
+}
+
+func (c *checkedConn) AcceptStream(ctx context.Context) (transport.Stream, error) {
+	defer c.of.waiting(&c.accepting)()
+	inner, err := c.Conn.AcceptStream(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return c.stream(inner, &c.accepted), nil
+}
+
+func (c *checkedConn) Park(ready func()) bool { return c.of.park(c.Conn, &c.accepting, ready) }
+
+func (c *checkedConn) ended() bool { return c.Context().Err() != nil }
+
+// require is Checker.require for a rule of a connection. It takes only numbers, so that a check that passes allocates nothing.
+func (t *Transport) require(c transport.Conn, r rule, kept bool, format string, numbers ...int) {
+	if kept {
+		t.checker.require(r, true, "")
+		return
+	}
+	args := []any{t.Host, c.Peer().Address}
+	for _, n := range numbers {
+		args = append(args, n)
+	}
+	t.checker.require(r, false, "at %s, on a connection with %s, "+format, args...)
+}
+
+func (c *checkedConn) inspect(now time.Time) {
+	c.streams = slices.DeleteFunc(c.streams, func(s *checkedStream) bool {
+		s.inspect(now)
+		return s.over()
+	})
+	for _, ctx := range c.opening {
+		c.of.require(c, noCallStalls, (*ctx).Err() == nil && !c.ended(), "OpenStream outlasts its context or the connection")
+	}
+	switch {
+	case c.ended():
+		c.of.require(c, noCallStalls, c.accepting == 0, "AcceptStream outlasts the connection")
+		c.inspectLoss(now)
+	case c.wire != nil:
+		c.wire.inspect(c, now)
+	}
+}
+
+// aftermath is how long the packets that a fault has delayed may still hold a connection up.
+const aftermath = 5 * time.Second
+
+func (c *checkedConn) inspectLoss(now time.Time) {
+	t, cause := c.of, context.Cause(c.Context())
+	if !errors.Is(cause, transport.ErrLost) {
+		return
+	}
+	if w := c.wire; w != nil && !w.broken {
+		silence := now.Sub(w.heard)
+		if w.peerWindow == 0 {
+			silence += t.TCP.KeepAlive / 2 // nothing has ever arrived, so the step in which the connection began counts, too
+		}
+		t.checker.require(healthyConnectionKept, silence >= t.TCP.IdleTimeout-time.Millisecond,
+			"%s has dropped its connection with %s, whose socket works and was silent for only %v: %v", t.Host, c.Peer().Address, silence, cause)
+	}
+	if c.opened+c.accepted == 0 {
+		return // a dialer that gives up says nothing
+	}
+	// One end may time out, and then the other one.
+	healthy, reach := t.Healthy(c.Peer()), min(now.Sub(c.began)+t.TCP.HandshakeTimeout, 3*t.TCP.IdleTimeout+aftermath)
+	t.checker.require(healthyConnectionKept, healthy <= reach,
+		"%s has lost its connection with %s, although no fault has affected them for %v: %v", t.Host, c.Peer().Address, healthy, cause)
+}

@@ -1,0 +1,203 @@
+package monitors
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"io"
+	"os"
+	"slices"
+	"time"
+
+	"lockstep/sim/sandbox"
+	"lockstep/transport"
+)
+
+var (
+	// What one end of a stream reads is a prefix of what the other end has written.
+	readIsPrefixOfWritten = newRule("ReadIsPrefixOfWritten")
+	// A reader gets io.EOF only after CloseWrite and all data, and no later reset of the peer takes them away.
+	endFollowsAllData = newRule("EndFollowsAllData")
+)
+
+// tagSize is the size of the number with which each direction of a stream begins. It tells the monitor of the reader which pipe the
+// writer fills, over any transport. The processes do not see it.
+const tagSize = 4
+
+// A pipe is one direction of a stream, as the writer has filled it.
+type pipe struct {
+	unread bytes.Buffer
+	closed bool
+}
+
+// checkedStream is one end of a stream. Its fields are guarded by Checker.mu, except the tags, which belong to the reader and the writer.
+type checkedStream struct {
+	transport.Stream
+	conn *checkedConn
+	of   *Transport
+	// flow is nil unless the monitor sees the frames.
+	flow *flow
+
+	// in is nil until tagRead is complete.
+	in, out               *pipe
+	tagRead, tagUnwritten []byte
+	reads, writes         calls
+	// eof says that Read has returned io.EOF. resetHere and resetThere say who has abandoned the stream, as far as this end was told.
+	eof, resetHere, resetThere bool
+}
+
+// calls describes the reads or the writes of a stream.
+type calls struct {
+	waiting int
+	// bytes includes the tag.
+	bytes    int
+	deadline time.Time
+}
+
+func (c *checkedConn) stream(inner transport.Stream, count *int) *checkedStream {
+	i := c.of.checker
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	s := &checkedStream{Stream: inner, conn: c, of: c.of, out: new(pipe)}
+	s.tagUnwritten = binary.BigEndian.AppendUint32(nil, uint32(len(i.pipes)))
+	i.pipes = append(i.pipes, s.out)
+	if c.wire != nil {
+		s.flow = c.wire.flowOf(s)
+	}
+	c.streams = append(c.streams, s)
+	*count++
+	return s
+}
+
+func (s *checkedStream) Write(p []byte) (int, error) {
+	if len(p) == 0 {
+		return s.Stream.Write(p)
+	}
+	return s.write(p, s.Stream.Write)
+}
+
+func (s *checkedStream) TryWrite(p []byte) bool {
+	_, err := s.write(p, func(tagged []byte) (int, error) {
+		if sandbox.TryWrite(s.Stream, tagged) {
+			return len(tagged), nil
+		}
+		return 0, os.ErrDeadlineExceeded
+	})
+	return err == nil
+}
+
+func (s *checkedStream) write(p []byte, write func([]byte) (int, error)) (int, error) {
+	s.of.locked(func() {
+		s.out.unread.Write(p)
+		s.writes.waiting++
+	})
+	tagged := p
+	if len(s.tagUnwritten) > 0 {
+		tagged = slices.Concat(s.tagUnwritten, p)
+	}
+	n, err := write(tagged)
+	ofTag := min(n, len(s.tagUnwritten))
+	s.tagUnwritten = s.tagUnwritten[ofTag:]
+	s.of.locked(func() {
+		s.writes.waiting--
+		s.writes.bytes += n
+		if errors.Is(err, os.ErrDeadlineExceeded) { // the writer may go on
+			s.out.unread.Truncate(max(0, s.out.unread.Len()-len(p)+n-ofTag))
+		}
+	})
+	return n - ofTag, err
+}
+
+func (s *checkedStream) CloseWrite() error {
+	if len(s.tagUnwritten) > 0 {
+		if _, err := s.write(nil, s.Stream.Write); err != nil {
+			return err
+		}
+	}
+	s.of.locked(func() { s.out.closed = true })
+	return s.Stream.CloseWrite()
+}
+
+func (s *checkedStream) Read(p []byte) (int, error) {
+	for len(s.tagRead) < tagSize {
+		if _, err := s.read(make([]byte, tagSize-len(s.tagRead)), s.receiveTag); err != nil {
+			return 0, err
+		}
+	}
+	return s.read(p, s.receive)
+}
+
+func (s *checkedStream) read(p []byte, receive func([]byte)) (int, error) {
+	s.of.locked(func() { s.reads.waiting++ })
+	n, err := s.Stream.Read(p)
+	s.of.locked(func() {
+		s.reads.waiting--
+		s.reads.bytes += n
+		receive(p[:n])
+		switch {
+		case errors.Is(err, io.EOF):
+			s.eof = true
+			s.require(endFollowsAllData, s.in != nil && s.in.closed && s.in.unread.Len() == 0,
+				"Read returns io.EOF after %d bytes, but the writer has not ended the stream there", s.reads.bytes)
+		case errors.Is(err, transport.ErrReset) && !s.resetHere:
+			s.resetThere = true
+			s.require(endFollowsAllData, s.flow == nil || !s.flow.in.ended, "Read returns a reset, although the end had arrived before it")
+		}
+	})
+	return n, err
+}
+
+func (s *checkedStream) receiveTag(p []byte) {
+	s.tagRead = append(s.tagRead, p...)
+	if len(s.tagRead) < tagSize {
+		return
+	}
+	if tag, pipes := int(binary.BigEndian.Uint32(s.tagRead)), s.of.checker.pipes; tag < len(pipes) {
+		s.in = pipes[tag]
+		pipes[tag] = nil
+	}
+}
+
+func (s *checkedStream) receive(p []byte) {
+	s.require(readIsPrefixOfWritten, s.in != nil && bytes.Equal(p, s.in.unread.Next(len(p))),
+		"the %d bytes up to offset %d of a stream are not those that were written", len(p), s.reads.bytes)
+}
+
+func (s *checkedStream) Reset() {
+	s.of.locked(func() { s.resetHere = true })
+	s.Stream.Reset()
+}
+
+func (s *checkedStream) SetReadDeadline(t time.Time) error {
+	s.of.locked(func() { s.reads.deadline = t })
+	return s.Stream.SetReadDeadline(t)
+}
+
+func (s *checkedStream) SetWriteDeadline(t time.Time) error {
+	s.of.locked(func() { s.writes.deadline = t })
+	return s.Stream.SetWriteDeadline(t)
+}
+
+func (s *checkedStream) Park(ready func()) bool { return s.of.park(s.Stream, &s.reads.waiting, ready) }
+
+func (s *checkedStream) over() bool { return s.resetHere || s.resetThere || s.eof && s.out.closed }
+
+func (s *checkedStream) require(r rule, kept bool, format string, numbers ...int) {
+	s.of.require(s.conn, r, kept, format, numbers...)
+}
+
+func (s *checkedStream) inspect(now time.Time) {
+	slack := time.Millisecond
+	if s.flow == nil {
+		slack = 2 * time.Second // quic-go runs on true time, and the rate of the clock may have changed since the deadline was set
+	}
+	for _, c := range [...]calls{s.reads, s.writes} {
+		if c.waiting > 0 {
+			late := !c.deadline.IsZero() && now.After(c.deadline.Add(slack))
+			s.require(noCallStalls, !late && !s.over() && !s.conn.ended(), "a Read or Write outlasts its deadline, its stream or the connection")
+		}
+	}
+	if s.flow != nil && !s.conn.ended() {
+		s.conn.wire.inspectStream(s)
+	}
+}

@@ -1,0 +1,19 @@
+package runner
+
+import (
+	"lockstep/chaos/nemesis"
+	"lockstep/internal/probe"
+	"lockstep/sim/monitors"
+)
+
+// ResultWord begins the last line of the program's output, which contains its RunResult.
+const ResultWord = "result"
+
+// RunResult is what a run reports apart from its history.
+type RunResult struct {
+	World  nemesis.Outcome `json:"world"`
+	Inside monitors.Report `json:"inside"`
+	Marks  []probe.Count   `json:"marks,omitempty"`
+	// Broken is the reason why the run itself broke. It is not an oracle's verdict.
+	Broken string `json:"broken,omitempty"`
+}

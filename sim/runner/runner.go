@@ -1,0 +1,90 @@
+// Package runner runs the simulated world as a program. It reads a plan, plays it, and prints the
+// history, one event a line. The last line consists of the word "result" and the run's RunResult. The
+// program works on any clock: the guest's under package sim/host, or the bubble's in a test.
+package runner
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+
+	"lockstep/chaos/plan"
+	"lockstep/internal/probe"
+	"lockstep/linearizability/history"
+	"lockstep/sim/clock"
+	"lockstep/sim/monitors"
+	"lockstep/sim/world"
+)
+
+// Deps are the dependencies of Run. All fields are required.
+type Deps struct {
+	// Args are the flags -mutants and -silent, each followed by names separated by commas.
+	Args []string
+	// Run reads the plan from Plan and writes the history to History. Log receives the logs of
+	// nodes and clients.
+	Plan    io.Reader
+	History io.Writer
+	Log     io.Writer
+}
+
+const buffer = 256 << 10
+
+// Run plays the plan. Goroutines of the world may still run when it returns; they end with the
+// process.
+func Run(d Deps) error {
+	flags := flag.NewFlagSet("world", flag.ContinueOnError)
+	plant := flags.String("mutants", "", "comma-separated mutants to activate")
+	silent := flags.String("silent", "", "comma-separated oracles to disable")
+	latest := flags.Duration("latest", 0, "virtual time at which a run must have ended; 0 derives it from the plan")
+	if err := flags.Parse(d.Args); err != nil {
+		return err
+	}
+	text, err := io.ReadAll(d.Plan)
+	if err != nil {
+		return err
+	}
+	p, err := plan.Parse(string(text))
+	if err != nil {
+		return err
+	}
+	if err := probe.Activate(words(*plant)...); err != nil {
+		return err
+	}
+	out := bufio.NewWriterSize(d.History, buffer)
+	clock := clock.NewTrue()
+	recording := history.NewRecording(clock.Now, history.NewWriter(out))
+	recording.Record(world.Header(p, words(*plant)))
+	inside := monitors.New(words(*silent)...)
+	inside.Follow(recording.Len)
+	// The log is always formatted, even if nobody reads it: otherwise logging would change the run.
+	logger := slog.New(slog.NewTextHandler(d.Log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	w, err := world.New(p, world.Deps{Record: recording, Clock: clock, Inside: inside, Logger: logger})
+	if err != nil {
+		return err
+	}
+	r := play(w, cmp.Or(*latest, w.Latest()), d.Log)
+	if r.Broken == "" {
+		r.Inside = inside.Report()
+	}
+	if err := recording.Err(); err != nil {
+		return err
+	}
+	line, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "%s %s\n", ResultWord, line)
+	return out.Flush()
+}
+
+func words(list string) []string {
+	if list == "" {
+		return nil
+	}
+	return strings.Split(list, ",")
+}

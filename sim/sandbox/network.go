@@ -1,0 +1,191 @@
+package sandbox
+
+import (
+	"context"
+	"time"
+
+	"lockstep/transport"
+)
+
+// Network wraps a process's network. Each call passes the gate before and after the operation, so a
+// process that is paused in a Read receives the data only after it is resumed.
+type Network struct {
+	gate *entrance
+	net  transport.Network
+}
+
+// entrance is a gate with a function to call before each write and after each read.
+type entrance struct {
+	*Gate
+	before func()
+	// deadline converts the deadlines of streams.
+	deadline func(time.Time) time.Time
+}
+
+func (e *entrance) passSlowly() {
+	e.Pass()
+	e.before()
+	e.Pass()
+}
+
+var (
+	_ transport.Network  = (*Network)(nil)
+	_ transport.Listener = (*listener)(nil)
+	_ transport.Conn     = (*conn)(nil)
+	_ transport.Stream   = (*stream)(nil)
+)
+
+// Network wraps net with the gate. before is called before each write and after each read, and may
+// sleep.
+func (g *Gate) Network(net transport.Network, before func()) *Network {
+	return &Network{gate: &entrance{g, before, func(t time.Time) time.Time { return t }}, net: net}
+}
+
+// Deadlines wraps net with a gate that is always open, and converts the deadlines of its streams.
+func Deadlines(net transport.Network, convert func(time.Time) time.Time) *Network {
+	return &Network{gate: &entrance{New(), func() {}, convert}, net: net}
+}
+
+// Listen implements transport.Network.
+func (n *Network) Listen(address string) (transport.Listener, error) {
+	n.gate.Pass()
+	l, err := n.net.Listen(address)
+	if err != nil {
+		return nil, err
+	}
+	return &listener{n.gate, l}, nil
+}
+
+// Dial implements transport.Network.
+func (n *Network) Dial(ctx context.Context, address string) (transport.Conn, error) {
+	n.gate.Pass()
+	c, err := n.net.Dial(ctx, address)
+	return n.gate.conn(c, err)
+}
+
+func (e *entrance) conn(c transport.Conn, err error) (transport.Conn, error) {
+	e.Pass()
+	if err != nil {
+		return nil, err
+	}
+	return &conn{e, c}, nil
+}
+
+type listener struct {
+	gate *entrance
+	transport.Listener
+}
+
+// Accept implements transport.Listener.
+func (l *listener) Accept(ctx context.Context) (transport.Conn, error) {
+	l.gate.Pass()
+	c, err := l.Listener.Accept(ctx)
+	return l.gate.conn(c, err)
+}
+
+// Close implements transport.Listener.
+func (l *listener) Close() error {
+	l.gate.Pass()
+	return l.Listener.Close()
+}
+
+type conn struct {
+	gate *entrance
+	transport.Conn
+}
+
+// OpenStream implements transport.Conn.
+func (c *conn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
+	c.gate.Pass()
+	s, err := c.Conn.OpenStream(ctx, purpose)
+	return c.gate.stream(s, err)
+}
+
+// AcceptStream implements transport.Conn.
+func (c *conn) AcceptStream(ctx context.Context) (transport.Stream, error) {
+	c.gate.Pass()
+	s, err := c.Conn.AcceptStream(ctx)
+	return c.gate.stream(s, err)
+}
+
+// Close implements transport.Conn.
+func (c *conn) Close(reason string) error {
+	c.gate.Pass()
+	return c.Conn.Close(reason)
+}
+
+func (e *entrance) stream(s transport.Stream, err error) (transport.Stream, error) {
+	e.Pass()
+	if err != nil {
+		return nil, err
+	}
+	return &stream{e, s}, nil
+}
+
+type stream struct {
+	gate *entrance
+	transport.Stream
+}
+
+// Read implements io.Reader.
+func (s *stream) Read(p []byte) (int, error) {
+	s.gate.Pass()
+	n, err := s.Stream.Read(p)
+	s.gate.passSlowly()
+	return n, err
+}
+
+// Write implements io.Writer.
+func (s *stream) Write(p []byte) (int, error) {
+	s.gate.passSlowly()
+	n, err := s.Stream.Write(p)
+	s.gate.Pass()
+	return n, err
+}
+
+// CloseWrite implements transport.Stream.
+func (s *stream) CloseWrite() error {
+	s.gate.Pass()
+	return s.Stream.CloseWrite()
+}
+
+// Reset implements transport.Stream.
+func (s *stream) Reset() {
+	s.gate.Pass()
+	s.Stream.Reset()
+}
+
+// SetReadDeadline implements transport.Stream.
+func (s *stream) SetReadDeadline(t time.Time) error {
+	s.gate.Pass()
+	return s.Stream.SetReadDeadline(s.gate.deadline(t))
+}
+
+// SetWriteDeadline implements transport.Stream.
+func (s *stream) SetWriteDeadline(t time.Time) error {
+	s.gate.Pass()
+	return s.Stream.SetWriteDeadline(s.gate.deadline(t))
+}
+
+// Park implements transport.Parker. The woken goroutine passes the gate in AcceptStream.
+func (c *conn) Park(ready func()) bool { return Park(c.Conn, ready) }
+
+// Park implements transport.Parker. The woken goroutine passes the gate in Read.
+func (s *stream) Park(ready func()) bool { return Park(s.Stream, ready) }
+
+// Park parks on a wrapped connection or stream if that is a transport.Parker.
+func Park(inner any, ready func()) bool {
+	parker, can := inner.(transport.Parker)
+	return can && parker.Park(ready)
+}
+
+// TryWrite implements transport.EagerWriter. It must not block, so it leaves the gate of a paused or crashed process to Write.
+func (s *stream) TryWrite(p []byte) bool {
+	return !s.gate.Paused() && !s.gate.Closed() && TryWrite(s.Stream, p)
+}
+
+// TryWrite writes to a wrapped stream if that is a transport.EagerWriter.
+func TryWrite(inner transport.Stream, p []byte) bool {
+	eager, can := inner.(transport.EagerWriter)
+	return can && eager.TryWrite(p)
+}

@@ -1,0 +1,111 @@
+package sandbox
+
+import (
+	"runtime"
+	"sync"
+)
+
+// Gate is the gate of one incarnation of a process. Its methods may be called from any goroutine. A
+// new gate is open.
+type Gate struct {
+	mu     sync.Mutex
+	paused chan struct{} // closed at Resume; nil while the process runs
+	closed bool
+	// waiting holds the functions deferred while the process was paused, in order.
+	waiting []func()
+}
+
+// New returns an open gate.
+func New() *Gate { return &Gate{} }
+
+// Pass blocks while the process is paused. If the process has crashed, Pass does not return: it
+// ends the calling goroutine, running its deferred calls. The caller must not hold a lock that
+// goroutines of other processes need.
+func (g *Gate) Pass() {
+	if !g.await() {
+		runtime.Goexit()
+	}
+}
+
+// await blocks while the process is paused. It returns false if the process has crashed.
+func (g *Gate) await() bool {
+	for {
+		g.mu.Lock()
+		closed, paused := g.closed, g.paused
+		g.mu.Unlock()
+		if paused == nil {
+			return !closed
+		}
+		<-paused
+	}
+}
+
+// Defer calls f immediately if the process is running. If the process is paused, Resume calls f in
+// its own goroutine. If it has crashed, f is never called. Defer is for unsolicited events, above
+// all timers.
+func (g *Gate) Defer(f func()) {
+	g.mu.Lock()
+	switch {
+	case g.closed:
+		g.mu.Unlock()
+	case g.paused != nil:
+		g.waiting = append(g.waiting, f)
+		g.mu.Unlock()
+	default:
+		g.mu.Unlock()
+		f()
+	}
+}
+
+// Pause blocks the process until Resume. Pausing a paused process has no effect.
+func (g *Gate) Pause() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.paused == nil && !g.closed {
+		g.paused = make(chan struct{})
+	}
+}
+
+// Resume resumes a paused process: first the calls that wait at the gate, then the deferred
+// functions, in order.
+func (g *Gate) Resume() {
+	g.mu.Lock()
+	if g.paused == nil {
+		g.mu.Unlock()
+		return
+	}
+	close(g.paused)
+	g.paused = nil
+	waiting := g.waiting
+	g.waiting = nil
+	g.mu.Unlock()
+	for _, f := range waiting {
+		go f()
+	}
+}
+
+// Close crashes the process. No call returns any more, including those that wait at the gate, and
+// deferred functions are dropped.
+func (g *Gate) Close() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.closed, g.waiting = true, nil
+	if g.paused != nil {
+		close(g.paused)
+		g.paused = nil
+	}
+}
+
+// Paused reports whether the process is paused.
+func (g *Gate) Paused() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.paused != nil
+}
+
+// Closed reports whether the process has crashed.
+func (g *Gate) Closed() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.closed
+}

@@ -1,0 +1,48 @@
+package timeline
+
+import (
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/linearizability/history"
+	"lockstep/sim/checker"
+)
+
+func stored(t *testing.T) *history.Log {
+	t.Helper()
+	file, err := os.Open("../checker/testdata/leader_crashes_while_clients_wait.jsonl")
+	require.NoError(t, err)
+	defer file.Close()
+	log, err := history.ReadAll(file)
+	require.NoError(t, err)
+	return log
+}
+
+// grantedTwice returns a run in which a worker is granted a lock that another holds.
+func grantedTwice(t *testing.T, worker string) *checker.Judged {
+	t.Helper()
+	log := stored(t)
+	const refused = 6
+	for i, l := range log.Lines {
+		if e, is := l.Event.(history.Call); is && e.Op == refused {
+			e.Worker = worker
+			log.Lines[i].Event = e
+		}
+		if e, is := l.Event.(history.Return); is && e.Op == refused {
+			log.Lines[i].Event = history.Return{Op: e.Op, Outcome: history.OutcomeOK, Session: 3, Token: 2, Floor: 1}
+		}
+	}
+	return &checker.Judged{Verdict: checker.Safety, History: log}
+}
+
+func TestOnlyALockWithoutAnOrderHasPorcupinesPage(t *testing.T) {
+	require.Empty(t, draw(t, &checker.Judged{History: stored(t)}).orders())
+
+	d := draw(t, grantedTwice(t, "c2/w2"))
+	require.Equal(t, "operations on /jobs/1", textOf(d.all("button")[0]))
+	require.Len(t, d.orders(), 1)
+	require.Contains(t, d.orders()[0], "c2/w2 acquires token 2")
+	require.Contains(t, d.orders()[0], "held with token 1, count 1")
+}

@@ -1,0 +1,166 @@
+package timeline
+
+import (
+	"cmp"
+	"embed"
+	"fmt"
+	"html/template"
+	"io"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/oracle"
+	"lockstep/sim/checker"
+	"lockstep/sim/mutants/catalog"
+)
+
+//go:embed page
+var files embed.FS
+
+var templates = template.Must(template.ParseFS(files, "page/*"))
+
+// PlanFile is the name under which the page offers the run's plan for download, and which its
+// replay command uses. The swarm writes the plan next to the page under the same name.
+const PlanFile = "shrunk.plan"
+
+// maxEvents bounds the events before the finding that the page lists, maxFindings the findings,
+// and maxOrders Porcupine's pages.
+const maxEvents, maxFindings, maxOrders = 200, 50, 4
+
+// page is the input of the template.
+type page struct {
+	Verdict checker.Verdict
+	// Oracle is the oracle with the first finding, and Promise the guarantee that it checks. Both
+	// are empty if there is no finding.
+	Oracle, Promise string
+	Headline, Rest  string
+	Facts           string
+	Mutants         []string
+	Command         string
+	PlanFile, Plan  string
+	PlanLink        template.URL
+	Summary, Events []moment
+	Findings        []checker.Finding
+	// End is the end of the run. From and To delimit the part that is shown first. All are in
+	// milliseconds.
+	End, From, To float64
+	Found         []moment
+	Groups        []*group
+	// Unordered names the locks and values whose operations have no order. Orders holds Porcupine's page of each.
+	Unordered, Orders []string
+}
+
+// Page writes a run as one self-contained HTML page. It shows the findings, the command that
+// replays the run, the summary and a timeline. The reader can open Porcupine's page of a lock or
+// value whose operations have no order. Page returns only errors of the writer.
+func Page(w io.Writer, j *checker.Judged) error {
+	r := newRun(j.History)
+	p := page{
+		Verdict: j.Verdict, Headline: "Nothing was found.", Command: replay(j, r), PlanFile: PlanFile,
+		Findings: slices.Clone(j.Findings[:min(len(j.Findings), maxFindings)]),
+		Plan:     cmp.Or(r.Header().Plan, j.Plan.String()), End: millis(r.end), To: millis(r.end),
+		Facts: fmt.Sprintf("%s, %d events, target %s, seed %d", clock(r.end), len(r.Lines), r.Header().Target, r.Header().Seed),
+	}
+	p.PlanLink = template.URL("data:text/plain," + url.PathEscape(p.Plan))
+	for _, m := range catalog.All() {
+		if slices.Contains(j.Mutants, m.Name) {
+			p.Mutants = append(p.Mutants, fmt.Sprintf("%s: %s", m.Name, m.Does))
+		}
+	}
+	for i, f := range p.Findings {
+		p.Findings[i].Says = r.timed(f.Says)
+	}
+	var first checker.Finding
+	if len(j.Findings) > 0 {
+		first = j.Findings[0]
+		p.found(r, first)
+	}
+	until := r.shows(first)
+	for _, l := range r.Lines[max(0, int(until)-maxEvents):until] {
+		p.Events = append(p.Events, r.moment(l.Seq, r.describe(l.Cluster, l.Event), first))
+	}
+	p.draw(r, first)
+	for name, order := range (oracle.Porcupine{}).Pages(&r.Log) {
+		p.Unordered, p.Orders = append(p.Unordered, name), append(p.Orders, order)
+		if len(p.Orders) == maxOrders {
+			break
+		}
+	}
+	if err := templates.ExecuteTemplate(w, "page.html", p); err != nil {
+		return fmt.Errorf("picture: write the page: %w", err)
+	}
+	return nil
+}
+
+// found fills in the first finding.
+func (p *page) found(r *run, f checker.Finding) {
+	p.Oracle = f.Oracle
+	for _, o := range oracle.For(r.Header(), 0 /* steps */) {
+		if o.Name == f.Oracle {
+			p.Promise = o.Claim
+		}
+	}
+	p.Headline, p.Rest, _ = strings.Cut(strings.TrimSpace(r.timed(f.Says)), "\n")
+	p.Summary = r.summary(f)
+	for _, seq := range append(slices.Clone(f.Seqs), f.After) {
+		if r.line(seq) != nil {
+			p.Found = append(p.Found, r.moment(seq, "", f))
+		}
+	}
+	if len(p.Found) > 0 {
+		const margin = 1000
+		byTime := func(a, b moment) int { return cmp.Compare(a.Millis, b.Millis) }
+		p.From = max(0, slices.MinFunc(p.Found, byTime).Millis-margin)
+		p.To = min(p.End, slices.MaxFunc(p.Found, byTime).Millis+margin)
+	}
+}
+
+// draw draws the timeline, beginning with the subjects of the finding.
+func (p *page) draw(r *run, f checker.Finding) {
+	t := newTimeline(r, f.Seqs)
+	about := namesIn(f.Says)
+	for _, m := range p.Summary {
+		if m.Found {
+			about = append(about, namesIn(m.Says)...)
+		}
+	}
+	for _, g := range t.groups {
+		_, name, named := strings.Cut(g.Title, " ")
+		g.Open = !named || slices.Contains(about, name)
+	}
+	slices.SortStableFunc(t.groups, func(a, b *group) int { return cmp.Compare(a.rank(), b.rank()) })
+	p.Groups = t.groups
+}
+
+// replay returns the command that plays the run again from the plan that the page offers. With real
+// processes the result may differ.
+func replay(j *checker.Judged, r *run) string {
+	command := "bin/lockstep-sim run --plan " + PlanFile
+	if r.Header().Target == history.TargetProcess {
+		command = "bin/lockstep-sim chaos --plan " + PlanFile
+	}
+	if len(j.Mutants) > 0 {
+		command += " --with-mutant " + strings.Join(j.Mutants, ",")
+	}
+	return command
+}
+
+// numbers matches the events that a finding names.
+var numbers = regexp.MustCompile(`\bevents? \d+( and \d+)?`)
+
+// timed adds the times of events to a finding.
+func (r *run) timed(says string) string {
+	return numbers.ReplaceAllStringFunc(says, func(s string) string {
+		words := strings.Fields(s)
+		for i, w := range words {
+			if seq, err := strconv.ParseUint(w, 10, 64); err == nil && r.line(seq) != nil {
+				words[i] = fmt.Sprintf("%s (%s)", w, clock(r.line(seq).At))
+			}
+		}
+		return strings.Join(words, " ")
+	})
+}

@@ -1,0 +1,296 @@
+package timeline
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/net/html"
+
+	"lockstep/chaos/plan"
+	"lockstep/internal/testenv"
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/oracle"
+	"lockstep/sim/checker"
+)
+
+// drawn is a parsed page.
+type drawn struct {
+	t    testing.TB
+	text string
+	root *html.Node
+}
+
+func draw(t testing.TB, j *checker.Judged) drawn {
+	t.Helper()
+	var b bytes.Buffer
+	require.NoError(t, Page(&b, j))
+	root, err := html.Parse(bytes.NewReader(b.Bytes()))
+	require.NoError(t, err)
+	return drawn{t, b.String(), root}
+}
+
+// all returns the elements with a name, in order.
+func (d drawn) all(name string) []*html.Node {
+	var found []*html.Node
+	for n := range d.root.Descendants() {
+		if n.Type == html.ElementNode && n.Data == name {
+			found = append(found, n)
+		}
+	}
+	return found
+}
+
+func textOf(n *html.Node) string {
+	var b strings.Builder
+	for d := range n.Descendants() {
+		if d.Type == html.TextNode {
+			b.WriteString(d.Data)
+		}
+	}
+	return strings.Join(strings.Fields(b.String()), " ")
+}
+
+// orders returns Porcupine's pages.
+func (d drawn) orders() (pages []string) {
+	d.t.Helper()
+	require.NoError(d.t, json.Unmarshal([]byte(d.all("script")[0].FirstChild.Data), &pages))
+	return pages
+}
+
+// partition returns the run in which two clients hold valid grants after a partition.
+func partition(t testing.TB) *checker.Judged {
+	t.Helper()
+	text, err := os.ReadFile("testdata/summaries/two_holders_after_a_partition.txt")
+	require.NoError(t, err)
+	script, _, _ := strings.Cut(strings.TrimPrefix(string(text), "history\n"), "----")
+	j := judged(t, script, "exclusion", "/orders/1: c1 and c2 both consider it valid between events 36 and 38\nand more")
+	p, err := plan.Parse("plan 2\nseed 7\nset ttl=4s\nclock c1 rate=+0.4%\nworker c1/w1\n" +
+		"step c1/w1 acquire path=/orders/1\nfault 1 at=2s for=6s client-cut-off client=c1\n")
+	require.NoError(t, err)
+	j.Plan, j.Mutants = p, []string{"valid-until-told"}
+	return j
+}
+
+func TestPageTellsWhatWasFound(t *testing.T) {
+	d := draw(t, partition(t))
+	require.Equal(t, "/orders/1: c1 and c2 both consider it valid between events 36 (5.502 s) and 38 (5.900 s)", textOf(d.all("h1")[0]))
+	head := textOf(d.all("header")[0])
+	for _, says := range []string{
+		"safety found by exclusion", oracle.Validity.Claim,
+		"valid-until-told: The client considers a grant valid until the service reports its end.",
+		"bin/lockstep-sim run --plan shrunk.plan --with-mutant valid-until-told",
+	} {
+		require.Contains(t, head, says)
+	}
+	pre := d.all("pre")
+	require.Equal(t, partition(t).Plan.String(), pre[len(pre)-1].FirstChild.Data)
+	for _, line := range Summary(partition(t)) {
+		_, says, _ := strings.Cut(line, "  ")
+		require.Contains(t, textOf(d.all("ol")[0]), says)
+	}
+}
+
+func TestPageNeedsNothingElse(t *testing.T) {
+	d := draw(t, partition(t))
+	for _, name := range []string{"img", "iframe", "link", "object", "embed", "source"} {
+		require.Empty(t, d.all(name))
+	}
+	require.NotRegexp(t, regexp.MustCompile(`src=|@import|url\(`), d.text)
+	require.NotContains(t, d.text, "ZgotmplZ", "the template refused a value")
+}
+
+func TestTimelineHasWhatLasts(t *testing.T) {
+	j := partition(t)
+	tl := newTimeline(newRun(j.History), j.Findings[0].Seqs)
+	has := func(title, label, kind string, from, to int) {
+		t.Helper()
+		var bars []string
+		for _, b := range tl.lane(title, label).Bars {
+			bars = append(bars, fmt.Sprintf("%s %d-%d", b.Kind, b.From.Milliseconds(), b.To.Milliseconds()))
+		}
+		require.Contains(t, bars, fmt.Sprintf("%s %d-%d", kind, from, to))
+	}
+	lock := "Lock /orders/1"
+	has(lock, "clients may act", "valid", 812, 5901)
+	has(lock, "clients may act", "valid", 5502, 6000)
+	has(lock, "granted by the log", "granted", 810, 5500)
+	has(lock, "granted by the log", "granted", 5500, 10000)
+	has(lock, "waiting", "waits", 910, 5500)
+	has(lock, "writes", "accepted", 5503, 5503)
+	has(lock, "writes", "rejected", 5901, 5901)
+	has("Faults", "faults", "fault", 2000, 8000)
+	has("Nodes", "n2", "leads", 700, 10000)
+	has("Client c1", "sessions", "alive", 742, 10000)
+	has("Client c1", "heartbeats", "accepted", 1480, 1480)
+	has("Client c2", "c2/w1", "ok", 900, 5501)
+	for _, g := range tl.groups {
+		for _, l := range g.Lanes {
+			for i, b := range l.Bars {
+				for _, earlier := range l.Bars[:i] {
+					require.False(t, earlier.Row == b.Row && earlier.To > b.From, "%s, %s: %q lies over %q", g.Title, l.Label, b.Label, earlier.Label)
+				}
+			}
+		}
+	}
+}
+
+// Names are always escaped, on Porcupine's page, too.
+func TestPageEscapesWhatTheRunSays(t *testing.T) {
+	const hostile = `/a</script><img src=x onerror=alert(1)>"'` + "`${1}\u2028<!--"
+	j := partition(t)
+	for i, l := range j.History.Lines {
+		switch e := l.Event.(type) {
+		case history.Valid:
+			e.Path = hostile
+			j.History.Lines[i].Event = e
+		case history.Call:
+			e.Path, e.Worker = hostile, hostile
+			j.History.Lines[i].Event = e
+		}
+	}
+	j.Findings[0].Says = hostile + ": c1 and c2 both consider it valid"
+	d := draw(t, j)
+	require.Empty(t, d.all("img"))
+	require.Len(t, d.all("script"), 2)
+	require.Contains(t, d.all("h1")[0].FirstChild.Data, hostile)
+	d = draw(t, grantedTwice(t, hostile))
+	require.Empty(t, d.all("img"))
+	require.NotContains(t, d.orders()[0], "<img")
+}
+
+func TestPageWithoutAFindingOrAHistory(t *testing.T) {
+	j := partition(t)
+	j.Findings, j.Verdict = nil, checker.OK
+	require.Equal(t, "Nothing was found.", textOf(draw(t, j).all("h1")[0]))
+	for _, log := range []*history.Log{nil, {}} {
+		d := draw(t, &checker.Judged{
+			Verdict: checker.Crash, History: log, Findings: []checker.Finding{{Oracle: "simulator", Says: "panic: oh\n\ngoroutine 1"}},
+		})
+		require.Equal(t, "panic: oh", textOf(d.all("h1")[0]))
+	}
+}
+
+func TestPageReturnsTheWritersError(t *testing.T) {
+	require.ErrorIs(t, Page(broken{}, partition(t)), io.ErrShortWrite)
+}
+
+type broken struct{}
+
+func (broken) Write([]byte) (int, error) { return 0, io.ErrShortWrite }
+
+// big returns a run of about n events, in which clients take turns at seven locks.
+func big(n int) *checker.Judged {
+	var log history.Log
+	now := time.Duration(0)
+	r := history.NewRecording(func() time.Duration { now += time.Millisecond; return now }, &log)
+	r.Record(history.Header{Version: history.Version, Nodes: []string{"n1", "n2", "n3"}, Clients: []string{"c1", "c2", "c3", "c4"}})
+	r.Record(history.Phase{Name: history.PhaseSafety})
+	var index uint64
+	for op := uint64(1); len(log.Lines) < n; op += 2 {
+		client := fmt.Sprintf("c%d", op%4+1)
+		worker, path, session := fmt.Sprintf("%s/w%d", client, op%3+1), fmt.Sprintf("/orders/%d", op%7), op%12+1
+		change := history.Change{Path: path, Session: session, Owner: 1, Mode: history.Exclusive, Token: op, Floor: op - 1}
+		entry := func(kind history.ChangeKind) {
+			index++
+			c := change
+			c.Kind, c.Position = kind, history.Position{Index: index, N: 1}
+			r.Record(history.Entry{Index: index, Term: 2, Changes: []history.Change{c}})
+		}
+		valid := history.Valid{
+			Client: client, Worker: worker, Session: session, Owner: 1, Path: path, Mode: history.Exclusive, Token: op, Held: true, For: time.Second,
+		}
+		call := history.Call{
+			Op: op, Client: client, Worker: worker, Operation: history.OpAcquire, Session: session, Owner: 1, Path: path, Mode: history.Exclusive,
+		}
+		r.Record(call)
+		entry(history.ChangeGranted)
+		r.Record(history.Return{Op: op, Outcome: history.OutcomeOK, Token: op, Floor: max(op, 14) - 14})
+		r.Record(valid)
+		r.Record(history.Sent{Client: client, Session: session, What: history.BeatHeartbeat, Sending: now, TTL: time.Hour, Grace: time.Second})
+		r.Record(history.Act{Client: client, Worker: worker, Session: session, Path: path, Token: op, Valid: true, Accepted: true})
+		valid.Held, valid.For = false, 0
+		r.Record(valid)
+		call.Op, call.Operation, call.Token = op+1, history.OpRelease, op
+		r.Record(call)
+		entry(history.ChangeGrantEnded)
+		r.Record(history.Return{Op: op + 1, Outcome: history.OutcomeOK})
+	}
+	end := uint64(len(log.Lines))
+	return &checker.Judged{
+		Verdict: checker.Safety, History: &log,
+		Findings: []checker.Finding{{Oracle: "fencing", Says: "something about /orders/3", Seqs: []uint64{end - 40, end - 30}}},
+	}
+}
+
+// The page of a long run is small enough to open, and its cost grows with the run and not with its
+// square. The processor's time does not depend on what else the machine does.
+func TestPageOfALongRunIsLight(t *testing.T) {
+	testenv.Slow(t, "renders a long history")
+	const events, maxBytes, more, maxWork = 5_000, 3 << 20, 4, 8
+	var b bytes.Buffer
+	draw := func(events int) time.Duration {
+		j := big(events)
+		b.Reset()
+		before := worked(t)
+		require.NoError(t, Page(&b, j))
+		return worked(t) - before
+	}
+	few, many := draw(events), draw(more*events)
+	require.Less(t, many, maxWork*few)
+	require.Less(t, b.Len(), maxBytes)
+}
+
+// worked returns the CPU time that this process has used.
+func worked(t *testing.T) time.Duration {
+	t.Helper()
+	var u syscall.Rusage
+	require.NoError(t, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+}
+
+// A page can be drawn for any history.
+func FuzzPage(f *testing.F) {
+	paths, err := os.ReadDir("testdata/summaries")
+	require.NoError(f, err)
+	for _, p := range paths {
+		text, err := os.ReadFile("testdata/summaries/" + p.Name())
+		require.NoError(f, err)
+		script, _, _ := strings.Cut(strings.TrimPrefix(string(text), "history\n"), "----")
+		log, marked, _ := readScript(f, script)
+		var b bytes.Buffer
+		w := history.NewWriter(&b)
+		for _, l := range log.Lines {
+			require.NoError(f, w.Take(l))
+		}
+		f.Add(b.Bytes(), uint64(len(marked)), "session 1 of c1/w1 on /a, token 3, entry 7, term 2, n1")
+	}
+	f.Fuzz(func(t *testing.T, data []byte, seq uint64, says string) {
+		log := new(history.Log)
+		for r := history.NewReader(bytes.NewReader(data)); ; {
+			l, err := r.Next()
+			if err != nil {
+				break
+			}
+			log.Lines = append(log.Lines, l)
+		}
+		for _, oracle := range []string{"exclusion", "liveness", "watches", "replica-state", "?"} {
+			j := &checker.Judged{
+				Verdict: checker.Safety, History: log,
+				Findings: []checker.Finding{{
+					Oracle: oracle, Says: says, Seqs: []uint64{seq, 1, seq / 2}, After: seq / 3, Liveness: oracle == "liveness",
+				}},
+			}
+			require.LessOrEqual(t, len(Summary(j)), maxLines)
+			require.NoError(t, Page(io.Discard, j))
+		}
+	})
+}

@@ -1,0 +1,203 @@
+package timeline
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+
+	"lockstep/linearizability/history"
+	"lockstep/sim/checker"
+)
+
+// A summary should be readable in a minute. If the run has at least minLines events, the summary has
+// as many lines, even if some are hardly relevant.
+const (
+	maxLines = 22
+	minLines = 8
+)
+
+// Summary returns the events that explain the first finding, one a line, with their times. It is
+// empty if there is no finding or no history.
+func Summary(j *checker.Judged) []string {
+	if len(j.Findings) == 0 {
+		return nil
+	}
+	var lines []string
+	for _, l := range newRun(j.History).summary(j.Findings[0]) {
+		lines = append(lines, l.At+"  "+l.Says)
+	}
+	return lines
+}
+
+// moment is an event in the form that the page shows.
+type moment struct {
+	Seq    uint64
+	At     string
+	Millis float64
+	Says   string
+	// Found is set if the finding names the event.
+	Found bool
+}
+
+func (r *run) moment(seq uint64, says string, f checker.Finding) moment {
+	at := r.Lines[seq-1].At
+	return moment{seq, clock(at), millis(at), says, slices.Contains(f.Seqs, seq)}
+}
+
+// named matches the names and numbers that identify the subjects of a string, including log
+// positions.
+var named = regexp.MustCompile(
+	`\b(?:session|token|floor|term|entry|index|operation) \d+|\bat \d+\.\d+\b|\b(?:request|watch) [^\s:]+|\b[cn]\d+\b|(?:^|[ (])/[^\s,;:()]+`)
+
+var synonyms = strings.NewReplacer("floor ", "token ", "index ", "entry ", "at ", "entry ")
+
+func namesIn(text string) []string {
+	names := named.FindAllString(text, -1)
+	for i, n := range names {
+		n = synonyms.Replace(strings.TrimLeft(n, " ("))
+		if strings.HasPrefix(n, "entry ") {
+			n, _, _ = strings.Cut(n, ".")
+		}
+		names[i] = n
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// varying matches the parts in which otherwise equal events differ.
+var varying = regexp.MustCompile(`\d+(\.\d+)?(ns|µs|ms|s)\b|(at|sequence|applied entry|digest) [\w.]+`)
+
+// candidate is an event that may become part of the summary.
+type candidate struct {
+	moment
+
+	place int
+	about []string
+	worth float64
+}
+
+// summary selects the events that share the most significant names with a finding.
+func (r *run) summary(f checker.Finding) []moment {
+	all, about := r.candidates(f)
+	weigh(all, about)
+	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Or(cmp.Compare(b.worth, a.worth), cmp.Compare(b.Seq, a.Seq)) })
+	n := 0
+	for n < min(len(all), maxLines) && (all[n].worth > 0 || all[n].worth == 0 && n < minLines) {
+		n++
+	}
+	all = all[:n]
+	slices.SortFunc(all, func(a, b candidate) int { return cmp.Compare(a.place, b.place) })
+	var summary []moment
+	for _, c := range all {
+		summary = append(summary, c.moment)
+	}
+	return summary
+}
+
+// candidates returns the events that may explain a finding, and the names that the finding is
+// about.
+func (r *run) candidates(f checker.Finding) (all []candidate, about []string) {
+	about = namesIn(f.Says)
+	last := r.shows(f)
+	first := last
+	if len(f.Seqs) > 0 {
+		first = slices.Min(f.Seqs)
+	}
+	inSafety := false
+	for _, l := range r.Lines[:last] {
+		phase, is := l.Event.(history.Phase)
+		inSafety = inSafety || is && phase.Name == history.PhaseSafety
+		for _, part := range parts(l.Event) {
+			c := candidate{moment: r.moment(l.Seq, r.describe(l.Cluster, part), f), place: len(all), worth: baseWeight(part, f)}
+			_, process := part.(history.Process)
+			_, change := part.(history.Change) // an entry has many changes, and few matter
+			if c.worth < 0 && (!c.Found || change) || process && !inSafety {
+				continue
+			}
+			if l.Seq >= first { // between the events that the finding names
+				c.worth *= 2
+			}
+			c.about = namesIn(c.Says)
+			if c.Found && !change {
+				about = append(about, c.about...)
+			}
+			all = append(all, c)
+		}
+	}
+	return all, about
+}
+
+// weigh adds the weight of each shared name. A name weighs more if fewer events contain it. Among
+// events with the same text, only the last one has any weight.
+func weigh(all []candidate, about []string) {
+	frequency, latest := map[string]float64{}, map[string]int{}
+	for _, c := range all {
+		for _, n := range c.about {
+			frequency[n]++
+		}
+		latest[varying.ReplaceAllString(c.Says, "")] = c.place
+	}
+	for i := range all {
+		c := &all[i]
+		for _, n := range c.about {
+			if slices.Contains(about, n) {
+				c.worth += math.Log(float64(len(all)) / frequency[n])
+			}
+		}
+		if c.Found {
+			c.worth = 2 * max(c.worth, 1)
+		} else if latest[varying.ReplaceAllString(c.Says, "")] != c.place {
+			c.worth = -1
+		}
+	}
+}
+
+// shows returns the last event that can explain a finding.
+func (r *run) shows(f checker.Finding) uint64 {
+	end := uint64(len(r.Lines))
+	switch {
+	case f.Liveness: // a missing event shows at the end
+		return end
+	case f.After > 0:
+		return min(end, f.After)
+	case len(f.Seqs) > 0:
+		return min(end, slices.Max(f.Seqs))
+	}
+	return end
+}
+
+// baseWeight returns the weight of an event regardless of the names in the finding. Faults, leaders,
+// heartbeats and lost sessions explain much, and messages little. An event with a negative weight
+// is shown only if the finding names it.
+func baseWeight(event fmt.Stringer, f checker.Finding) float64 {
+	switch e := event.(type) {
+	case history.Fault, history.Process, history.Loss:
+		return 3
+	case history.Sent:
+		return 2
+	case history.Phase:
+		return map[history.PhaseName]float64{history.PhaseHealed: 3, history.PhaseSettled: 3}[e.Name]
+	case history.Change:
+		return map[history.ChangeKind]float64{
+			history.ChangeLeadershipBegan: 4, history.ChangeSessionExpired: 2, history.ChangeSessionGone: -1,
+		}[e.Kind]
+	case history.Watch:
+		if !strings.Contains(f.Says, e.Watcher) {
+			return -1
+		}
+	case history.Role, history.Part:
+		if f.Oracle != history.OracleProtocolRules && f.Oracle != history.OracleSingleHistory { // the log is enough for the other oracles
+			return -1
+		}
+	case history.Session:
+		if e.State == history.SessionAlive {
+			return -1
+		}
+	case history.Header, history.Request, history.Answer, history.Entry, history.Impairment, history.Members:
+		return -1
+	}
+	return 0
+}

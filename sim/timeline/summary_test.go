@@ -1,0 +1,44 @@
+package timeline
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/datadriven"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/linearizability/history"
+	"lockstep/sim/checker"
+)
+
+// Each file contains a failed run: the history, an oracle's finding, and the expected summary.
+func TestStories(t *testing.T) {
+	datadriven.Walk(t, "testdata/summaries", func(t *testing.T, path string) {
+		var script string
+		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
+			switch d.Cmd {
+			case "history":
+				script = d.Input
+				return "ok"
+			case "summary":
+				j := judged(t, script, d.CmdArgs[0].String(), d.Input)
+				lines := Summary(j)
+				require.GreaterOrEqual(t, len(lines), 4)
+				require.LessOrEqual(t, len(lines), maxLines)
+				return strings.Join(lines, "\n")
+			}
+			t.Fatalf("unknown command %q", d.Cmd)
+			return ""
+		})
+	})
+}
+
+func TestNoFindingNoSummary(t *testing.T) {
+	require.Empty(t, Summary(&checker.Judged{Verdict: checker.OK, History: new(history.Log)}))
+	require.Empty(t, Summary(&checker.Judged{Verdict: checker.OK}))
+}
+
+func TestSummaryOfACrashWithoutHistory(t *testing.T) {
+	j := &checker.Judged{Verdict: checker.Crash, History: new(history.Log), Findings: []checker.Finding{{Oracle: "simulator", Says: "panic: oh"}}}
+	require.Empty(t, Summary(j))
+}

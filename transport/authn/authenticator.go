@@ -1,0 +1,159 @@
+package authn
+
+import (
+	"context"
+	"crypto/x509"
+	"log/slog"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/internal/ratelimit"
+	"lockstep/transport"
+	"lockstep/transport/certs"
+)
+
+// Deps are the dependencies of an Authenticator.
+type Deps struct {
+	// Credentials is called at every handshake, so that a rotation needs no restart.
+	Credentials func() *certs.Credentials
+	// Logger may be nil.
+	Logger *slog.Logger
+	// Refused, if not nil, is called with the address of each peer whose certificate is refused, and with
+	// the reason. It must return quickly.
+	Refused func(remote string, why error)
+	// Clock times the limits on handshakes and log lines. If nil, the system clock is used.
+	Clock clockwork.Clock
+}
+
+// Authenticator admits the peers of one process. Its methods may be called from any goroutine.
+type Authenticator struct {
+	deps       Deps
+	refusals   refusals
+	outdated   outdated
+	handshakes handshakes
+	gateway    atomic.Pointer[func(*GatewayConn)]
+	// refusedCertificates counts the calls of Report.
+	refusedCertificates atomic.Uint64
+
+	mu    sync.Mutex
+	conns map[transport.Conn]*Verified
+	// gatewayConns holds those that have a certificate. Until MarkAuthenticated, unauthenticated has the others with TLS, and
+	// plain those without.
+	gatewayConns           map[*GatewayConn]struct{}
+	unauthenticated, plain ratelimit.Lobby[netip.Prefix]
+	plainRefusals          ratelimit.Tally[netip.Prefix]
+}
+
+// New returns an Authenticator.
+func New(deps Deps) *Authenticator {
+	if deps.Logger == nil {
+		deps.Logger = slog.New(slog.DiscardHandler)
+	}
+	if deps.Clock == nil {
+		deps.Clock = clockwork.NewRealClock()
+	}
+	return &Authenticator{
+		deps: deps, handshakes: handshakes{clock: deps.Clock}, conns: map[transport.Conn]*Verified{}, gatewayConns: map[*GatewayConn]struct{}{},
+		refusals: refusals{logger: deps.Logger, clock: deps.Clock}, outdated: outdated{logger: deps.Logger, clock: deps.Clock},
+	}
+}
+
+// Fixed returns an Authenticator that logs nothing, and whose credentials never change.
+func Fixed(own *certs.Credentials) *Authenticator {
+	return New(Deps{Credentials: func() *certs.Credentials { return own }})
+}
+
+// Credentials returns the credentials for the next handshake.
+func (auth *Authenticator) Credentials() *certs.Credentials { return auth.deps.Credentials() }
+
+// Verified is a peer whose certificate was accepted.
+type Verified struct {
+	transport.Peer
+	// shown has the certificates in DER, which takes a fifth of the memory of parsed ones.
+	shown [][]byte
+	// dialed is set if this process dialed. issuer is the ID of the authority that issued the dialer's certificate.
+	dialed bool
+	issuer string
+}
+
+// Dialed returns the node that has shown these certificates in a handshake with own.ClientTLS, which has verified them.
+func Dialed(own *certs.Credentials, remote net.Addr, shown []*x509.Certificate) (*Verified, error) {
+	principal, node, err := own.IdentifyServer(shown)
+	if err != nil {
+		return nil, err
+	}
+	peer := verified(remote, shown, principal, node, own.Issuer)
+	peer.dialed = true
+	return peer, nil
+}
+
+// Admit verifies a dialer that has proven that it has the key of its certificate. It returns an error of package certs if it
+// refuses the dialer, and has reported that. The transport then sends the Refusal.
+func (auth *Authenticator) Admit(a *Incoming, remote net.Addr, shown []*x509.Certificate) (*Verified, error) {
+	own := auth.Credentials()
+	issuer, err := own.VerifyDialer(shown)
+	if err != nil {
+		auth.Report(remote, err)
+		return nil, err
+	}
+	principal, node, err := own.Identify(shown)
+	if err != nil {
+		return nil, err
+	}
+	peer := verified(remote, shown, principal, node, issuer)
+	a.accept()
+	formerly := ""
+	if own.Former(issuer) {
+		formerly = issuer
+	}
+	auth.outdated.note(peer.Peer, formerly, shown[0])
+	return peer, nil
+}
+
+func verified(remote net.Addr, shown []*x509.Certificate, principal, node, issuer string) *Verified {
+	v := &Verified{issuer: issuer, Peer: transport.Peer{
+		Principal: principal, Node: node, Address: remote.String(), Serial: shown[0].SerialNumber.Text(16), Issued: certs.Issued(shown[0]),
+	}}
+	for _, cert := range shown {
+		v.shown = append(v.shown, cert.Raw)
+	}
+	return v
+}
+
+// Report tells the log and Deps.Refused of a peer whose certificate is refused. That counts as a failed handshake of its host.
+func (auth *Authenticator) Report(remote net.Addr, why error) {
+	auth.handshakes.mu.Lock()
+	auth.handshakes.unfinished.add(HostOf(remote), auth.deps.Clock.Now())
+	auth.handshakes.mu.Unlock()
+	auth.refusedCertificates.Add(1)
+	auth.logRefusal(remote, why)
+}
+
+// RefusedCertificates returns how often the certificate of a dialer was refused.
+func (auth *Authenticator) RefusedCertificates() uint64 { return auth.refusedCertificates.Load() }
+
+func (auth *Authenticator) logRefusal(remote net.Addr, why error) {
+	auth.refusals.note(remote, why)
+	if report := auth.deps.Refused; report != nil {
+		report(remote.String(), why)
+	}
+}
+
+// Track registers a connection until it ends, for Distrusted, Outdated and Clients.
+func (auth *Authenticator) Track(conn transport.Conn, peer *Verified) {
+	if peer.Node != "" {
+		auth.handshakes.noteNode(peer.Node, peer.Address)
+	}
+	auth.mu.Lock()
+	defer auth.mu.Unlock()
+	auth.conns[conn] = peer
+	context.AfterFunc(conn.Context(), func() {
+		auth.mu.Lock()
+		defer auth.mu.Unlock()
+		delete(auth.conns, conn)
+	})
+}

@@ -1,0 +1,165 @@
+package authn
+
+import (
+	"crypto/x509"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/internal/ratelimit"
+	"lockstep/transport"
+	"lockstep/transport/certs"
+)
+
+const (
+	// AuthTimeout is how long a GatewayConn may stay unauthenticated.
+	AuthTimeout = 10 * time.Second
+	// maxUnauthenticated is how many such GatewayConns with TLS, but without a certificate, there may be. A further one evicts another.
+	maxUnauthenticated = 4 * maxHandshakes
+	// maxPlain is the same for GatewayConns without TLS, which cost less.
+	maxPlain = 4096
+	// maxPlainRefusals is how many of those a host may have had refused within handshakeWindow before its next ones are dropped.
+	maxPlainRefusals = 2048
+)
+
+// Keeper is a connection that its transport may evict until Keep is called.
+type Keeper interface{ Keep() }
+
+// GatewayConn is a connection for a gateway, such as HTTP or Redis. Its peer may log in with a password instead of
+// a certificate. Until MarkAuthenticated, it may be evicted for a newer one, and is closed after ten seconds. Its methods may
+// be called from any goroutine.
+type GatewayConn struct {
+	net.Conn
+	auth *Authenticator
+	// certified is nil if refused is not.
+	certified *Verified
+	refused   error
+	authTimer clockwork.Timer
+	reported  atomic.Bool
+	// lobby has the GatewayConn while it is unauthenticated. The Authenticator's mu guards it.
+	lobby *ratelimit.Lobby[netip.Prefix]
+	host  netip.Prefix
+
+	mu sync.Mutex
+	// incoming is nil without TLS.
+	incoming              *Incoming
+	authenticated, closed bool
+}
+
+// SetGateway lets transports accept GatewayConns. serve must close each one.
+func (auth *Authenticator) SetGateway(serve func(*GatewayConn)) { auth.gateway.Store(&serve) }
+
+// HasGateway reports whether SetGateway was called.
+func (auth *Authenticator) HasGateway() bool { return auth.gateway.Load() != nil }
+
+// ServeGateway passes what AcceptTLS returns to the gateway.
+func (auth *Authenticator) ServeGateway(a *Incoming, conn net.Conn, shown []*x509.Certificate) {
+	(*auth.gateway.Load())(auth.AcceptTLS(a, conn, shown))
+}
+
+// AcceptTLS returns the GatewayConn of a connection after its TLS handshake. The peer has proven that it has the key of the
+// certificate that it has shown, if any. The GatewayConn ends the Incoming.
+func (auth *Authenticator) AcceptTLS(a *Incoming, conn net.Conn, shown []*x509.Certificate) *GatewayConn {
+	c := &GatewayConn{Conn: conn, auth: auth, incoming: a, refused: certs.ErrNoCertificate, lobby: &auth.unauthenticated, host: a.host}
+	if len(shown) > 0 {
+		c.certified, c.refused = auth.Admit(a, conn.RemoteAddr(), shown)
+	}
+	return auth.startAuthTimer(c, maxUnauthenticated)
+}
+
+// AcceptPlain is like AcceptTLS for a connection without TLS. It has cost no handshake, so a host may open any number in a second, unless
+// they are refused. Then AcceptPlain closes the connection and returns nil.
+func (auth *Authenticator) AcceptPlain(conn net.Conn) *GatewayConn {
+	c := &GatewayConn{Conn: conn, auth: auth, refused: certs.ErrNoCertificate, lobby: &auth.plain, host: HostOf(conn.RemoteAddr())}
+	auth.mu.Lock()
+	refusals := auth.plainRefusals.Of[c.host]
+	auth.mu.Unlock()
+	if refusals >= maxPlainRefusals {
+		_ = conn.Close()
+		return nil
+	}
+	return auth.startAuthTimer(c, maxPlain)
+}
+
+func (auth *Authenticator) startAuthTimer(c *GatewayConn, capacity int) *GatewayConn {
+	c.authTimer = auth.deps.Clock.AfterFunc(AuthTimeout, func() { _ = c.Conn.Close() })
+	auth.mu.Lock()
+	defer auth.mu.Unlock()
+	if c.certified != nil {
+		auth.gatewayConns[c] = struct{}{}
+	} else if evicted := c.lobby.Enter(c, c.host, capacity); evicted != nil {
+		go evicted.Close() //nolint:errcheck // TLS may wait for the peer
+	}
+	return c
+}
+
+// stopAuthTimer reports whether the connection counted as unauthenticated until now. The caller holds mu.
+func (c *GatewayConn) stopAuthTimer() bool {
+	c.authTimer.Stop()
+	if c.certified != nil || c.authenticated || c.closed {
+		return false
+	}
+	c.auth.mu.Lock()
+	defer c.auth.mu.Unlock()
+	c.lobby.Leave(c)
+	return true
+}
+
+// countPlainRefusal counts a refused connection for one handshakeWindow. No handshakes bound the rate of these refusals.
+func (auth *Authenticator) countPlainRefusal(host netip.Prefix) {
+	add := func(n int64) {
+		auth.mu.Lock()
+		defer auth.mu.Unlock()
+		auth.plainRefusals.Add(host, n)
+	}
+	add(1)
+	auth.deps.Clock.AfterFunc(handshakeWindow, func() { add(-1) })
+}
+
+// CertificatePeer returns the identity in the peer's certificate, or an error of package certs.
+func (c *GatewayConn) CertificatePeer() (transport.Peer, error) {
+	if c.refused != nil {
+		return transport.Peer{}, c.refused
+	}
+	return c.certified.Peer, nil
+}
+
+// MarkAuthenticated records that the peer was admitted as a client.
+func (c *GatewayConn) MarkAuthenticated() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stopAuthTimer() && c.incoming != nil {
+		c.incoming.accept()
+	}
+	if k, is := c.Conn.(Keeper); is {
+		k.Keep()
+	}
+	c.authenticated = true
+}
+
+// Report tells the log and Deps.Refused that the peer was refused. Its host does not become suspect: it may be a proxy for many callers.
+func (c *GatewayConn) Report(why error) {
+	c.reported.Store(true)
+	c.auth.logRefusal(c.RemoteAddr(), why)
+}
+
+// Close implements net.Conn.
+func (c *GatewayConn) Close() error {
+	c.mu.Lock()
+	if c.stopAuthTimer() && c.incoming == nil && c.reported.Load() {
+		c.auth.countPlainRefusal(c.host)
+	}
+	if !c.closed && c.incoming != nil {
+		c.incoming.End()
+	}
+	c.closed = true
+	c.mu.Unlock()
+	c.auth.mu.Lock()
+	delete(c.auth.gatewayConns, c)
+	c.auth.mu.Unlock()
+	return c.Conn.Close()
+}

@@ -1,0 +1,333 @@
+package authn
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// flood begins handshakes from addresses, as clients and strangers do.
+type flood struct {
+	*handshakes
+	auth  *Authenticator
+	t     *testing.T
+	clock *clockwork.FakeClock
+}
+
+func newFlood(t *testing.T) flood {
+	t.Helper()
+	clock := clockwork.NewFakeClock()
+	auth := New(Deps{Clock: clock})
+	return flood{&auth.handshakes, auth, t, clock}
+}
+
+// begin begins a handshake. end ends the connection, or lets the handshake fail.
+func (f flood) begin(address string) (a *Incoming, end func(), err error) {
+	f.t.Helper()
+	at, err := net.ResolveUDPAddr("udp", address)
+	require.NoError(f.t, err)
+	ctx, end := context.WithCancel(f.t.Context())
+	a, err = f.auth.BeginHandshake(ctx, at, true /* verified */, WeightQUIC)
+	if err == nil && a.began == nil {
+		err = errManyHandshakes // it would have to wait
+	}
+	if err != nil {
+		end()
+	}
+	return a, end, err
+}
+
+// connect begins a handshake that succeeds.
+func (f flood) connect(address string) (end func()) {
+	f.t.Helper()
+	a, end, err := f.begin(address)
+	require.NoError(f.t, err, address)
+	a.accept()
+	return end
+}
+
+// fill begins as many handshakes as possible, and returns how many those are and how to let them fail.
+func (f flood) fill(address string) (n int, fail func()) {
+	var fails []func()
+	for {
+		_, end, err := f.begin(address)
+		if err != nil {
+			return len(fails), func() {
+				for _, fail := range fails {
+					fail()
+				}
+				synctest.Wait()
+			}
+		}
+		fails = append(fails, end)
+	}
+}
+
+func TestHandshakesOfOneHostLeaveRoomForOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFlood(t)
+		for range 2 * maxHandshakes {
+			f.connect("192.0.2.9:1") // clients that are accepted may come all at once
+		}
+		assert.Zero(t, f.All)
+		began, fail := f.fill("[2001:db8::1]:1")
+		assert.Equal(t, maxHandshakes, began)
+		_, _, err := f.begin("[2001:db8::2]:2")
+		require.Error(t, err, "another address of the same subnet")
+		f.connect("192.0.2.1:1")
+
+		fail()
+		began, _ = f.fill("[2001:db8::1]:1")
+		assert.Zero(t, began, "the rate is bounded, too")
+		f.clock.Advance(handshakeWindow + time.Millisecond)
+		began, fail = f.fill("[2001:db8::1]:1")
+		assert.Equal(t, maxSuspect, began, "the host is suspect")
+		fail()
+		f.clock.Advance(2*suspectFor + time.Millisecond)
+		began, _ = f.fill("[2001:db8::1]:1")
+		assert.Equal(t, maxHandshakes, began, "nobody is suspect forever")
+	})
+}
+
+// Strangers who have many addresses keep nobody out who comes from another one.
+func TestStrangersFromManyHosts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFlood(t)
+		host := func(n int) string { return fmt.Sprintf("127.0.0.%d:1", n) }
+		for n := range 250 {
+			_, fail, err := f.begin(host(n))
+			require.NoError(t, err)
+			fail()
+		}
+		synctest.Wait()
+		f.clock.Advance(handshakeWindow + time.Millisecond)
+		all := 0
+		for n := range 250 {
+			began, _ := f.fill(host(n))
+			all += began
+		}
+		assert.Less(t, all, 2*maxSuspect)
+		f.connect("192.0.2.1:1")
+	})
+}
+
+// Strangers are no suspects until their first handshakes fail.
+func TestFreshAddressesLeaveRoomForKnownHosts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFlood(t)
+		f.noteNode("n2", "192.0.2.2:7411")
+		host := func(network, n int) string { return fmt.Sprintf("10.0.%d.%d:1", network, n) }
+		for n := range 100 {
+			f.connect(host(1, n))
+		}
+		for n := range 250 {
+			f.fill(host(0, n))
+			if n == 24 {
+				f.connect("192.0.2.1:1")
+			}
+		}
+		assert.EqualValues(t, crowded, f.All)
+		f.connect("192.0.2.1:1")
+		for n := range 100 {
+			f.fill(host(1, n))
+		}
+		assert.EqualValues(t, crowdedForKnown+maxHandshakes, f.All)
+		f.connect("192.0.2.2:1")
+	})
+}
+
+// The clients behind an address must be able to return after a change of the leader, also if one of them is hostile.
+func TestClientsVouchForTheirHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFlood(t)
+		var ends []func()
+		for range 100 {
+			ends = append(ends, f.connect("192.0.2.1:1"))
+		}
+		_, fail, err := f.begin("192.0.2.1:1")
+		require.NoError(t, err)
+		f.auth.Report(&net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, assert.AnError)
+		fail()
+		synctest.Wait()
+		f.clock.Advance(handshakeWindow + time.Millisecond)
+		began, fail := f.fill("192.0.2.1:1")
+		assert.Equal(t, maxHandshakes, began)
+		fail()
+		for _, end := range ends {
+			end()
+		}
+		synctest.Wait()
+		assert.Empty(t, f.open.Of)
+	})
+}
+
+// Clients give handshakes up when a node is busy. That must not slow the others of their host down.
+func TestImpatientClientsMakeNoSuspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFlood(t)
+		_, giveUp := f.fill("192.0.2.1:1")
+		giveUp()
+		f.clock.Advance(handshakeWindow + time.Millisecond)
+		f.connect("192.0.2.1:1")
+		left, _, err := f.begin("192.0.2.1:1")
+		require.NoError(t, err)
+		began, _ := f.fill("192.0.2.1:1")
+		assert.Equal(t, maxHandshakes-1, began)
+
+		synctest.Wait()
+		next, err := f.auth.BeginHandshake(t.Context(), &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, true /* verified */, WeightTCP)
+		require.NoError(t, err)
+		require.Nil(t, next.began)
+		left.Withdraw()
+		assert.NotNil(t, next.began, "it gets the place of one that has left")
+	})
+}
+
+// A client that connects again and again costs as much as a stranger.
+func TestShortConnectionsCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFlood(t)
+		for range maxHandshakes {
+			f.connect("192.0.2.1:1")()
+			synctest.Wait()
+		}
+		_, _, err := f.begin("192.0.2.1:1")
+		require.Error(t, err)
+		f.clock.Advance(handshakeWindow + time.Millisecond)
+		end := f.connect("192.0.2.1:1")
+		f.clock.Advance(handshakeWindow + time.Millisecond)
+		end()
+		synctest.Wait()
+		assert.Zero(t, f.All)
+	})
+}
+
+func TestAddressesAreVerifiedInAFlood(t *testing.T) {
+	f := newFlood(t)
+	for range overloadThreshold {
+		assert.False(t, f.auth.Overloaded())
+		_, _, err := f.begin("192.0.2.9:1")
+		require.NoError(t, err)
+	}
+	assert.True(t, f.auth.Overloaded())
+}
+
+// A handshake for which there is no room waits, so that who connects again and again does not keep the node busy.
+func TestHandshakesWaitForRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, closed := newFlood(t), make(chan struct{})
+		_, fail := f.fill("192.0.2.1:1")
+		fail()
+		waits := func(address string) (a *Incoming, proceeded chan error) {
+			at, err := net.ResolveUDPAddr("udp", address)
+			require.NoError(t, err)
+			a, err = f.auth.BeginHandshake(t.Context(), at, true /* verified */, WeightQUIC)
+			if err != nil {
+				return nil, nil
+			}
+			proceeded = make(chan error, 1)
+			go func() { proceeded <- a.Proceed(closed) }()
+			synctest.Wait()
+			return a, proceeded
+		}
+		var all []chan error
+		for {
+			_, proceeded := waits("192.0.2.1:1")
+			if proceeded == nil {
+				break
+			}
+			all = append(all, proceeded)
+		}
+		assert.Len(t, all, maxHandshakes, "a host leaves room for the next one")
+		_, other := waits("192.0.2.2:1")
+		require.NoError(t, <-other, "another host need not wait")
+		f.clock.Advance(2 * minHandshakeWait)
+		refused := 0
+		for _, proceeded := range all {
+			if err := <-proceeded; err != nil {
+				require.ErrorIs(t, err, errManyHandshakes)
+				refused++
+			}
+		}
+		assert.Equal(t, maxHandshakes-maxSuspect, refused, "the host is suspect")
+		_, last := waits("192.0.2.1:1")
+		close(closed)
+		require.ErrorIs(t, <-last, errManyHandshakes)
+		assert.Empty(t, f.waiting.Of)
+		assert.Zero(t, f.waiting.All)
+	})
+}
+
+func TestSuspects(t *testing.T) {
+	var s recentHosts
+	at, host := time.Unix(1000, 0), func(n int) netip.Prefix {
+		return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(n >> 16), byte(n >> 8), byte(n)}), 32)
+	}
+	for n := range 3 * maxRecentHosts {
+		s.add(host(n), at)
+	}
+	assert.LessOrEqual(t, len(s.now)+len(s.before), 2*maxRecentHosts)
+	assert.True(t, s.has(host(3*maxRecentHosts-1), at.Add(suspectFor-1)))
+	assert.False(t, s.has(host(3*maxRecentHosts-1), at.Add(2*suspectFor)))
+	s.add(host(1), at.Add(suspectFor))
+	assert.True(t, s.has(host(3*maxRecentHosts-1), at.Add(suspectFor)))
+}
+
+// A thousand clients behind one address connect as fast as the node can shake hands. The clock stands still.
+func TestSuccessMakesRoomAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFlood(t)
+		arrivals := make([]*Incoming, 1000)
+		for i := range arrivals {
+			var err error
+			arrivals[i], err = f.auth.BeginHandshake(t.Context(), &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, true /* verified */, WeightTCP)
+			require.NoError(t, err)
+		}
+		for _, a := range arrivals {
+			require.NoError(t, a.Proceed(nil))
+			require.LessOrEqual(t, f.All, int64(maxHandshakes))
+			a.accept()
+		}
+		assert.Empty(t, f.queues)
+	})
+}
+
+// All clients may come through the load balancer that checks the port.
+func TestHealthCheckMakesNoSuspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFlood(t)
+		a, end, err := f.begin("192.0.2.1:1")
+		require.NoError(t, err)
+		a.Withdraw()
+		end()
+		synctest.Wait()
+		began, _ := f.fill("192.0.2.1:1")
+		assert.Equal(t, maxHandshakes, began)
+	})
+}
+
+func TestHandshakesOfStrangersAreSpread(t *testing.T) {
+	f := newFlood(t)
+	f.connect("192.0.2.1:1")
+	pace := func(address string) (time.Duration, error) {
+		a, _, err := f.begin(address)
+		require.NoError(t, err)
+		return a.pace()
+	}
+	for n := 1; n <= 500; n++ {
+		wait, err := pace(fmt.Sprintf("10.0.%d.%d:1", n/256, n%256))
+		require.InDelta(t, min(float64(max(0, n-128))/256, 1), wait.Seconds(), 0.001)
+		require.Equal(t, n > 128+256, err != nil)
+	}
+	wait, err := pace("192.0.2.1:1")
+	require.NoError(t, err)
+	require.Zero(t, wait)
+}

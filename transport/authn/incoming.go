@@ -1,0 +1,196 @@
+package authn
+
+import (
+	"context"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// Weight is the cost of a waiting handshake, proportional to its memory.
+type Weight int64
+
+const (
+	// WeightTCP is the weight of a socket and a goroutine.
+	WeightTCP Weight = 1
+	// WeightQUIC is the weight of a whole QUIC connection.
+	WeightQUIC Weight = 8
+)
+
+// Incoming is an incoming connection. Its methods must not be called concurrently.
+type Incoming struct {
+	all      *handshakes
+	ctx      context.Context
+	host     netip.Prefix
+	verified bool
+	weight   Weight
+
+	// These are guarded by all.mu. began is nil while the handshake waits, and ready is closed when the wait is over.
+	began               *handshake
+	ready               chan struct{}
+	accepted, withdrawn bool
+	// paced is set if the handshake has counted towards strangerLimit.
+	paced bool
+}
+
+// BeginHandshake counts a connection before its handshake. ctx ends with the connection, or see End. verified says that the peer has
+// shown that the address is its own. BeginHandshake returns an error if too many handshakes of that host wait already.
+func (auth *Authenticator) BeginHandshake(ctx context.Context, from net.Addr, verified bool, weight Weight) (*Incoming, error) {
+	h := &auth.handshakes
+	a := &Incoming{all: h, ctx: ctx, host: HostOf(from), verified: verified, weight: weight}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	a.began = h.begin(a.host)
+	if a.began == nil {
+		if !h.waiting.Fits(a.host, int64(weight), maxWaiting) {
+			return nil, errManyHandshakes
+		}
+		if h.queues == nil {
+			h.queues = map[netip.Prefix][]*Incoming{}
+		}
+		h.waiting.Add(a.host, int64(weight))
+		h.queues[a.host], a.ready = append(h.queues[a.host], a), make(chan struct{})
+	}
+	context.AfterFunc(ctx, a.End)
+	return a, nil
+}
+
+// Overloaded reports whether there are enough recent handshakes to suggest an attack.
+func (auth *Authenticator) Overloaded() bool {
+	h := &auth.handshakes
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.forget()
+	return h.All >= overloadThreshold
+}
+
+// Proceed returns nil when the handshake may continue. It waits for at most three seconds, and no longer than until giveUp is closed.
+func (a *Incoming) Proceed(giveUp <-chan struct{}) error {
+	if err := a.awaitRoom(giveUp); err != nil {
+		return err
+	}
+	wait, err := a.pace()
+	if wait > 0 {
+		timer := a.all.clock.NewTimer(wait)
+		defer timer.Stop()
+		select {
+		case <-timer.Chan():
+		case <-giveUp:
+		}
+	}
+	return err
+}
+
+// pace returns how long the handshake has to wait for strangerLimit, and an error if it is refused after that.
+func (a *Incoming) pace() (time.Duration, error) {
+	h := a.all
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.isKnown(a.host) {
+		return 0, nil
+	}
+	now := h.clock.Now()
+	if strangerLimit().TimeFor(1-h.strangers.Tokens(strangerLimit(), now)) > minHandshakeWait {
+		a.withdrawn = true // the peer is not to blame
+		return minHandshakeWait, errManyHandshakes
+	}
+	a.paced = true
+	return h.strangers.Take(strangerLimit(), 1, now), nil
+}
+
+// awaitRoom waits until the handshake fits into the limits of its host.
+func (a *Incoming) awaitRoom(giveUp <-chan struct{}) error {
+	if a.ready == nil {
+		return nil
+	}
+	h := a.all
+	timer := h.clock.NewTimer(minHandshakeWait + rand.N(minHandshakeWait))
+	defer timer.Stop()
+	select {
+	case <-a.ready:
+	case <-timer.Chan():
+	case <-giveUp:
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if a.leaveQueue() {
+		a.began = h.begin(a.host)
+	}
+	if a.began == nil {
+		return errManyHandshakes
+	}
+	return nil
+}
+
+// Withdraw says that the peer has left before the node did anything for it, as a client does
+// that another node has answered meanwhile. That does not count.
+func (a *Incoming) Withdraw() {
+	a.all.mu.Lock()
+	defer a.all.mu.Unlock()
+	a.withdrawn = true
+	if a.began != nil {
+		a.all.drop(a.began)
+		a.all.advance(a.host)
+	}
+}
+
+// accept is called when the peer is accepted. Its place goes to the handshake of its host that has waited longest.
+func (a *Incoming) accept() {
+	h := a.all
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if a.ctx.Err() != nil {
+		return // End may have run
+	}
+	a.accepted = true
+	if a.paced {
+		h.strangers.Take(strangerLimit(), -1, h.clock.Now())
+	}
+	h.succeed(a.began)
+	h.advance(a.host)
+}
+
+// advance begins the waiting handshakes of a host that its limit allows, the oldest first.
+func (h *handshakes) advance(host netip.Prefix) {
+	for len(h.queues[host]) > 0 {
+		next := h.queues[host][0]
+		next.began = h.begin(host)
+		if next.began == nil {
+			return
+		}
+		next.leaveQueue()
+	}
+}
+
+// End must be called once when the connection has ended, if the context of BeginHandshake never ends.
+func (a *Incoming) End() {
+	h := a.all
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch {
+	case a.began == nil:
+		a.leaveQueue()
+	case a.accepted:
+		h.end(a.began)
+	case a.verified && !a.withdrawn: // anybody can send packets from other addresses
+		h.unfinished.add(a.host, h.clock.Now())
+	}
+}
+
+// leaveQueue reports whether the handshake was still waiting. The caller holds all.mu.
+func (a *Incoming) leaveQueue() bool {
+	h := a.all
+	i := slices.Index(h.queues[a.host], a)
+	if i < 0 {
+		return false
+	}
+	h.queues[a.host] = slices.Delete(h.queues[a.host], i, i+1)
+	if len(h.queues[a.host]) == 0 {
+		delete(h.queues, a.host)
+	}
+	h.waiting.Add(a.host, -int64(a.weight))
+	close(a.ready)
+	return true
+}

@@ -1,0 +1,39 @@
+package authn
+
+import (
+	"net/netip"
+	"time"
+)
+
+const (
+	// suspectFor is how long a host is suspect after a failed handshake. It may last up to twice as long.
+	suspectFor = 30 * time.Second
+	// maxRecentHosts is how many hosts are noted before the oldest are forgotten earlier.
+	maxRecentHosts = 32 << 10
+)
+
+// recentHosts has the hosts that were noted lately.
+type recentHosts struct {
+	// now has the hosts noted since a time, and before those of the period before.
+	now, before map[netip.Prefix]struct{}
+	since       time.Time
+}
+
+func (s *recentHosts) add(host netip.Prefix, at time.Time) {
+	if age := at.Sub(s.since); s.now == nil || age >= suspectFor || len(s.now) >= maxRecentHosts {
+		s.before = s.now
+		if age >= 2*suspectFor {
+			s.before = nil
+		}
+		s.now, s.since = map[netip.Prefix]struct{}{}, at
+	}
+	s.now[host] = struct{}{}
+}
+
+// has reports whether the host was noted lately.
+func (s *recentHosts) has(host netip.Prefix, at time.Time) bool {
+	_, now := s.now[host]
+	_, before := s.before[host]
+	age := at.Sub(s.since)
+	return now && age < 2*suspectFor || before && age < suspectFor
+}

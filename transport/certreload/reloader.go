@@ -1,0 +1,154 @@
+package certreload
+
+import (
+	"bytes"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/transport/certs"
+)
+
+// Files holds the contents of a process's credential files.
+type Files struct{ CA, Cert, Key []byte }
+
+func (f Files) equal(g Files) bool {
+	return bytes.Equal(f.CA, g.CA) && bytes.Equal(f.Cert, g.Cert) && bytes.Equal(f.Key, g.Key)
+}
+
+// Deps are the dependencies of a Reloader. All are required.
+type Deps struct {
+	// Read returns the current contents of the files.
+	Read func() (Files, error)
+	// Load returns the credentials in the files, or why this process cannot use them.
+	Load   func(Files) (*certs.Credentials, error)
+	Clock  clockwork.Clock
+	Logger *slog.Logger
+}
+
+const (
+	// pairTimeout is how long New waits for the second file of a pair that is being replaced.
+	pairTimeout = time.Second
+	// pairPause is how often it looks.
+	pairPause = 50 * time.Millisecond
+)
+
+// Reloader holds the credentials that a process uses for new connections. Its methods may be called from any
+// goroutine.
+type Reloader struct {
+	deps Deps
+	now  atomic.Pointer[certs.Credentials]
+	// wake makes Follow act at once.
+	wake chan struct{}
+
+	mu sync.Mutex
+	// seen is what the files had when they were last loaded, successfully or not. seenErr is the last error
+	// of reading them.
+	seen    Files
+	seenErr string
+	// untimely says that seen was refused for its dates, and is worth another try: the clock of its authority may be ahead.
+	untimely bool
+	// candidate is what poll has found that differs from seen.
+	candidate    Files
+	candidateErr string
+}
+
+// New returns a Reloader that uses the given files first. It returns the error of Deps.Load. If key and
+// certificate do not belong together, somebody may be replacing them, so New reads them again for a moment.
+func New(first Files, deps Deps) (*Reloader, error) {
+	own, err := deps.Load(first)
+	for began := deps.Clock.Now(); errors.Is(err, certs.ErrKey) && deps.Clock.Since(began) < pairTimeout; {
+		deps.Clock.Sleep(pairPause)
+		if found, readErr := deps.Read(); readErr == nil {
+			first = found
+			own, err = deps.Load(first)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	r := &Reloader{deps: deps, seen: first, wake: make(chan struct{}, 1)}
+	r.now.Store(own)
+	return r, nil
+}
+
+// Current returns the credentials for new connections.
+func (r *Reloader) Current() *certs.Credentials { return r.now.Load() }
+
+// Refresh uses the files at once if they have changed. If they are unreadable or do not belong together,
+// the old credentials stay in use, and the log says why.
+func (r *Reloader) Refresh() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	found, err := r.deps.Read()
+	r.consider(found, err)
+}
+
+// Reload does the same as Refresh, and also logs the result if nothing has changed. Somebody who asked for it
+// waits for an answer.
+func (r *Reloader) Reload() {
+	r.mu.Lock()
+	r.seen, r.seenErr = Files{}, ""
+	r.mu.Unlock()
+	r.Refresh()
+	select {
+	case r.wake <- struct{}{}:
+	default: // Follow has not acted on the last one yet
+	}
+}
+
+// poll does the same as Refresh, but only for changes that it has found twice. It therefore ignores files that
+// are being written.
+func (r *Reloader) poll() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	found, err := r.deps.Read()
+	why := text(err)
+	if same := why == r.candidateErr && found.equal(r.candidate); !same {
+		r.candidate, r.candidateErr = found, why
+		return
+	}
+	r.consider(found, err)
+}
+
+// consider uses what was found in the files, unless it was considered before. The caller holds mu.
+func (r *Reloader) consider(found Files, err error) {
+	if why := text(err); why != "" {
+		if why != r.seenErr {
+			r.keep(why)
+		}
+		r.seenErr = why
+		return
+	}
+	r.seenErr = ""
+	changed := !found.equal(r.seen)
+	if !changed && !r.untimely {
+		return
+	}
+	r.seen = found
+	next, err := r.deps.Load(found)
+	r.untimely = errors.Is(err, certs.ErrExpired)
+	if err != nil {
+		if changed {
+			r.keep(err.Error())
+		}
+		return
+	}
+	r.now.Store(next)
+	r.deps.Logger.Info("new certificates are in use", "certificate", next.String(), "authorities", len(next.Authorities()))
+}
+
+func (r *Reloader) keep(why string) {
+	r.deps.Logger.Error("cannot use the certificates in the files; the old ones stay in use", "why", why, "old", r.Current().String())
+}
+
+func text(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}

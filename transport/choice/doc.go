@@ -1,3 +1,0 @@
-// Package choice joins QUIC and TCP into the one transport.Network that every program uses. It listens with both on the same
-// port number, and decides with which one to dial.
-package choice

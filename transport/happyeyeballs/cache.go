@@ -1,0 +1,126 @@
+package happyeyeballs
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+)
+
+const (
+	// lookupPatience is how long a lookup may take before the last good addresses are used.
+	lookupPatience = 50 * time.Millisecond
+	// refreshInterval is how often a Cache looks up the names of Keep.
+	refreshInterval = 30 * time.Second
+)
+
+// families are the networks for which a name is looked up.
+var families = []string{"ip4", "ip6"}
+
+// Cache is a Resolver that answers with the last good addresses of a name if the DNS fails or is slow, as in RFC 8767. The DNS server may
+// have died together with the leader. An outdated address does no harm, because certificates identify the nodes. A Cache is safe for
+// concurrent use, and must be closed.
+type Cache struct {
+	resolver Resolver
+	clock    clockwork.Clock
+	life     context.Context
+	end      context.CancelFunc
+
+	mu   sync.Mutex
+	good map[query][]netip.Addr
+	// kept has the names of the last Keep, and stopKeeping ends their refreshes.
+	kept        []string
+	stopKeeping context.CancelFunc
+}
+
+var _ Resolver = (*Cache)(nil)
+
+type query struct{ family, host string }
+
+// NewCache returns a Cache in front of a resolver.
+func NewCache(resolver Resolver, clock clockwork.Clock) *Cache {
+	c := &Cache{resolver: resolver, clock: clock, good: map[query][]netip.Addr{}, stopKeeping: func() {}}
+	c.life, c.end = context.WithCancel(context.Background())
+	return c
+}
+
+// Close ends all lookups in the background.
+func (c *Cache) Close() { c.end() }
+
+// LookupNetIP implements Resolver. It always asks the resolver. An answer that comes too late counts for the next call.
+func (c *Cache) LookupNetIP(ctx context.Context, family, host string) ([]netip.Addr, error) {
+	q := query{family, host}
+	if len(c.lastGood(q)) == 0 {
+		return c.ask(ctx, q)
+	}
+	select {
+	case <-c.refresh(q):
+	case <-c.clock.After(lookupPatience):
+	case <-ctx.Done():
+	}
+	return c.lastGood(q), nil
+}
+
+func (c *Cache) lastGood(q query) []netip.Addr {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.good[q])
+}
+
+func (c *Cache) ask(ctx context.Context, q query) ([]netip.Addr, error) {
+	ips, err := c.resolver.LookupNetIP(ctx, q.family, q.host)
+	if err == nil && len(ips) > 0 {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.good[q] = slices.Clone(ips)
+	}
+	return ips, err
+}
+
+// refresh asks in the background. The channel is closed when the resolver has answered or failed.
+func (c *Cache) refresh(q query) <-chan struct{} {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_, _ = c.ask(c.life, q)
+	}()
+	return done
+}
+
+// Keep looks up the names in these addresses now and twice a minute, until the next call. It does not block.
+func (c *Cache) Keep(addresses []string) {
+	var names []string
+	for _, address := range addresses {
+		host, _, _ := Split(address) // Dial reports a malformed address
+		if _, notIP := netip.ParseAddr(host); notIP != nil && host != "" {
+			names = append(names, host)
+		}
+	}
+	slices.Sort(names)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if slices.Equal(names, c.kept) {
+		return
+	}
+	c.stopKeeping()
+	ctx, stop := context.WithCancel(c.life)
+	c.kept, c.stopKeeping = names, stop
+	go c.keep(ctx, names)
+}
+
+func (c *Cache) keep(ctx context.Context, names []string) {
+	for ctx.Err() == nil {
+		for _, name := range names {
+			for _, family := range families {
+				c.refresh(query{family, name})
+			}
+		}
+		select {
+		case <-c.clock.After(refreshInterval):
+		case <-ctx.Done():
+		}
+	}
+}

@@ -1,0 +1,67 @@
+package happyeyeballs
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/assert"
+)
+
+// answer is what a dns says to each question. Without an address, it fails.
+type answer struct {
+	address string
+	after   time.Duration
+}
+
+type dns struct{ atomic.Pointer[answer] }
+
+func (d *dns) LookupNetIP(ctx context.Context, _, _ string) ([]netip.Addr, error) {
+	a := d.Load()
+	select {
+	case <-clockwork.NewRealClock().After(a.after):
+	case <-ctx.Done():
+	}
+	if a.address == "" {
+		return nil, &net.DNSError{IsNotFound: true}
+	}
+	return []netip.Addr{netip.MustParseAddr(a.address)}, nil
+}
+
+func TestLastGoodAddressesOutliveTheDNS(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clock, server := clockwork.NewRealClock(), new(dns)
+		cache := NewCache(server, clock)
+		defer cache.Close()
+		server.Store(&answer{address: "10.0.0.1"})
+		cache.Keep([]string{"n1:7411"})
+		synctest.Wait()
+		server.Store(&answer{address: "10.0.0.2"})
+		clock.Sleep(refreshInterval)
+		synctest.Wait()
+		for _, step := range []struct {
+			name string
+			says answer
+			want string
+		}{
+			{"silence, for a name that was never dialed", answer{after: time.Hour}, "10.0.0.2"},
+			{"a failure", answer{}, "10.0.0.2"},
+			{"a move", answer{address: "10.0.0.3"}, "10.0.0.3"},
+			{"a late answer", answer{"10.0.0.4", time.Second}, "10.0.0.3"},
+			{"the next dial", answer{"10.0.0.4", time.Second}, "10.0.0.4"},
+		} {
+			server.Store(&step.says)
+			began := clock.Now()
+			ips, err := cache.LookupNetIP(t.Context(), "ip4", "n1")
+			assert.NoError(t, err, step.name)
+			assert.Equal(t, []netip.Addr{netip.MustParseAddr(step.want)}, ips, step.name)
+			assert.LessOrEqual(t, clock.Since(began), lookupPatience, step.name)
+			clock.Sleep(2 * time.Second)
+		}
+	})
+}

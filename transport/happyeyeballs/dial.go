@@ -1,0 +1,47 @@
+// Package happyeyeballs dials the addresses of a name as browsers do, and keeps the first connection. It knows no transport.
+package happyeyeballs
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"strconv"
+
+	"lockstep/transport"
+)
+
+// Attempt connects to one address. label names the address in errors.
+type Attempt func(ctx context.Context, to netip.AddrPort, label string) (transport.Conn, error)
+
+// Dial connects to HOST:PORT. If the host is a name, Dial resolves the name, and connects to the address that answers first.
+// Its errors are those of transport.Network.Dial.
+func Dial(ctx context.Context, resolver Resolver, address string, dial Attempt) (transport.Conn, error) {
+	host, port, err := Split(address)
+	if err != nil {
+		return nil, err
+	}
+	if host == "" || port == 0 {
+		return nil, fmt.Errorf("%w: %q is missing a host or port", transport.ErrAddress, address)
+	}
+	if ctx.Err() != nil {
+		return nil, fmt.Errorf("transport: dial %s: %w", address, context.Cause(ctx))
+	}
+	if ip, notIP := netip.ParseAddr(host); notIP == nil {
+		return dial(ctx, netip.AddrPortFrom(ip, port), address)
+	}
+	return (&race{resolver: resolver, dial: dial, address: address, port: port}).run(ctx, host)
+}
+
+// Split parses HOST:PORT. Its errors wrap transport.ErrAddress.
+func Split(address string) (host string, port uint16, err error) {
+	host, text, err := net.SplitHostPort(address)
+	if err != nil {
+		return "", 0, fmt.Errorf("%w: %q is not HOST:PORT", transport.ErrAddress, address)
+	}
+	number, err := strconv.ParseUint(text, 10, 16)
+	if err != nil {
+		return "", 0, fmt.Errorf("%w: %q: the port must be a number up to 65535", transport.ErrAddress, address)
+	}
+	return host, uint16(number), nil
+}

@@ -1,0 +1,214 @@
+package happyeyeballs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/transport"
+)
+
+const (
+	// attemptDelay is how long an address may take to answer before the next one is tried in parallel.
+	attemptDelay = 100 * time.Millisecond
+	// resolutionDelay is how long the addresses of one family wait for those of the other one.
+	resolutionDelay = 50 * time.Millisecond
+)
+
+// Resolver finds the addresses of a host. *net.Resolver implements it.
+type Resolver interface {
+	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
+}
+
+// race connects to the address of a host that answers first, as RFC 8305 ("Happy Eyeballs") recommends. A
+// name may stand for several nodes, and some of its addresses may be dead. Packets to a dead address get no
+// answer at all, so trying one address after the other would take all the time that the caller has.
+type race struct {
+	resolver Resolver
+	dial     Attempt
+	// address is what the caller dials, HOST:PORT.
+	address string
+	port    uint16
+
+	found   chan lookup
+	results chan attempt
+	// looking and running count the unfinished lookups and attempts.
+	looking, running int
+	// ready holds the addresses to try next, and tried the others.
+	ready, tried []netip.Addr
+	// unknown and failed are the errors of lookups and attempts.
+	unknown, failed []error
+}
+
+// lookup is the result of looking up the addresses of one family.
+type lookup struct {
+	ips []netip.Addr
+	err error
+}
+
+// attempt is the result of dialing one address.
+type attempt struct {
+	conn transport.Conn
+	err  error
+}
+
+// run returns the first connection. It closes all others.
+func (r *race) run(ctx context.Context, host string) (transport.Conn, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer r.closeLate()
+	r.lookUp(ctx, host)
+	pause, stop := context.WithCancel(ctx) // ends when the next address is due
+	defer func() { stop() }()
+	again := func(d time.Duration) {
+		stop()
+		pause, stop = context.WithTimeout(ctx, d)
+	}
+	for {
+		if ctx.Err() != nil { // which also ends lookups and attempts
+			return nil, r.timeout(context.Cause(ctx))
+		}
+		if r.looking+r.running+len(r.ready) == 0 {
+			return nil, r.failure()
+		}
+		select {
+		case l := <-r.found:
+			r.add(l)
+			if r.looking == 0 && r.running == 0 {
+				stop()
+			} else if r.running == 0 && len(r.tried) == 0 {
+				again(resolutionDelay)
+			}
+		case a := <-r.results:
+			r.running--
+			if a.err == nil {
+				return a.conn, nil
+			}
+			if ctx.Err() == nil {
+				r.failed = append(r.failed, a.err)
+			}
+			stop()
+		case <-pause.Done():
+			if ctx.Err() == nil {
+				r.next(ctx)
+				again(attemptDelay)
+			}
+		}
+	}
+}
+
+// lookUp asks for the addresses of both families at the same time, because some DNS servers leave requests
+// for IPv6 addresses unanswered.
+func (r *race) lookUp(ctx context.Context, host string) {
+	r.found = make(chan lookup, len(families))
+	r.results = make(chan attempt)
+	r.looking = len(families)
+	for _, family := range families {
+		go func() {
+			ips, err := r.resolver.LookupNetIP(ctx, family, host)
+			r.found <- lookup{ips, err}
+		}()
+	}
+}
+
+// add inserts the addresses of one family. The families alternate, beginning with IPv4, since most nodes
+// listen there. The order within a family is random, so that a client does not always return to the same
+// node of a name.
+func (r *race) add(l lookup) {
+	r.looking--
+	if l.err != nil {
+		r.unknown = append(r.unknown, l.err)
+		return
+	}
+	rand.Shuffle(len(l.ips), func(i, j int) { l.ips[i], l.ips[j] = l.ips[j], l.ips[i] })
+	var byFamily [2][]netip.Addr
+	for _, ip := range append(r.ready, l.ips...) {
+		ip = ip.Unmap()
+		if ip.Is4() {
+			byFamily[0] = append(byFamily[0], ip)
+		} else {
+			byFamily[1] = append(byFamily[1], ip)
+		}
+	}
+	r.ready = nil
+	for i := range max(len(byFamily[0]), len(byFamily[1])) {
+		for _, ips := range byFamily {
+			if i < len(ips) && !slices.Contains(r.ready, ips[i]) {
+				r.ready = append(r.ready, ips[i])
+			}
+		}
+	}
+}
+
+// next dials the next address.
+func (r *race) next(ctx context.Context) {
+	if len(r.ready) == 0 {
+		return
+	}
+	ip := r.ready[0]
+	r.ready, r.tried = r.ready[1:], append(r.tried, ip)
+	r.running++
+	go func() {
+		c, err := r.dial(ctx, netip.AddrPortFrom(ip, r.port), r.address+" ("+ip.String()+")")
+		r.results <- attempt{c, err}
+	}()
+}
+
+// closeLate closes the connections that lost the race.
+func (r *race) closeLate() {
+	running := r.running
+	go func() {
+		for range running {
+			if a := <-r.results; a.conn != nil {
+				_ = a.conn.Close("another address was quicker")
+			}
+		}
+	}()
+}
+
+// failure returns why no address could be reached. The error is ErrRefused only if all nodes refused.
+func (r *race) failure() error {
+	if len(r.tried) == 0 {
+		slices.SortStableFunc(r.unknown, func(a, b error) int { return notFound(a) - notFound(b) })
+		return fmt.Errorf("%w: %s: %w", transport.ErrUnreachable, r.address, r.unknown[0])
+	}
+	refused := func(err error) bool { return errors.Is(err, transport.ErrRefused) }
+	i := max(slices.IndexFunc(r.failed, func(err error) bool { return !refused(err) }), 0)
+	return besides(r.failed[i], slices.Delete(slices.Clone(r.failed), i, i+1))
+}
+
+// besides adds the texts of other errors to err, on one line. They do not change its kind.
+func besides(err error, others []error) error {
+	for _, other := range others {
+		err = fmt.Errorf("%w; %v", err, other) //nolint:errorlint // another address may have another kind of error
+	}
+	return err
+}
+
+// notFound returns 1 if a name has no address of a family, which says less than any other error.
+func notFound(err error) int {
+	var dns *net.DNSError
+	if errors.As(err, &dns) && dns.IsNotFound {
+		return 1
+	}
+	return 0
+}
+
+// timeout returns what the race was waiting for when the caller's time was over, and what had failed before.
+func (r *race) timeout(cause error) error {
+	if len(r.tried) == 0 {
+		return fmt.Errorf("transport: dial %s: the name is not resolved yet, check the DNS server: %w", r.address, cause)
+	}
+	tried := make([]string, len(r.tried))
+	for i, ip := range r.tried {
+		tried[i] = ip.String()
+	}
+	err := fmt.Errorf("transport: dial %s: no connection to %s: %w", r.address, strings.Join(tried, ", "), cause)
+	return besides(err, r.failed)
+}

@@ -1,0 +1,22 @@
+// Package proxyproto reads the header of the PROXY protocol. It is apart from package tcp so that clients do not depend on its library.
+package proxyproto
+
+import (
+	"bufio"
+	"net"
+
+	"github.com/pires/go-proxyproto"
+)
+
+// ReadHeader reads a header of version 1 or 2 (https://www.haproxy.org/download/3.0/doc/proxy-protocol.txt). client is nil if the
+// proxy has connected on its own behalf, or for a client without a TCP address.
+func ReadHeader(in *bufio.Reader) (client net.Addr, err error) {
+	header, err := proxyproto.Read(in)
+	if err != nil {
+		return nil, err
+	}
+	if source, _, isTCP := header.TCPAddrs(); isTCP && header.Command.IsProxy() {
+		client = source
+	}
+	return client, nil
+}

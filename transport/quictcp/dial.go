@@ -1,0 +1,208 @@
+package quictcp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/internal/probe"
+	"lockstep/transport"
+	"lockstep/transport/authn"
+	"lockstep/transport/tcp"
+)
+
+const (
+	// headStart is how long the first transport may take before the second one is tried beside it. RFC 8305 recommends 100 to
+	// 250 ms between two addresses.
+	headStart = 150 * time.Millisecond
+	// connectedStart takes its place once a TCP socket is connected. A slow handshake then means a busy node, to which a second
+	// handshake would add work. But it may also mean a proxy that accepts everything.
+	connectedStart = 1200 * time.Millisecond
+	// refusalTimeout is how long a refusal waits for the other transport. A firewall that inspects TLS shows a foreign
+	// certificate, and may still let QUIC pass.
+	refusalTimeout = 500 * time.Millisecond
+	// minRetryTimeout is the minimum time that the preferred transport gets for its second chance.
+	minRetryTimeout = 50 * time.Millisecond
+	// rememberFor is how long the fallback goes first at an address where only the fallback has worked.
+	rememberFor = 5 * time.Minute
+)
+
+// choose returns the transport that a process prefers, and the one that it falls back to, if any. Nothing else decides this.
+//
+// A client prefers TCP, which costs a node half as much CPU time and a fraction of the memory. A node prefers QUIC: its
+// few connections carry many streams, and a lost packet of a snapshot then does not delay a heartbeat.
+func choose(asked transport.Name, node bool) (preferred, fallback transport.Name) {
+	switch {
+	case asked == transport.QUIC || asked == transport.TCP:
+		return asked, ""
+	case node:
+		return transport.QUIC, transport.TCP
+	}
+	return transport.TCP, transport.QUIC
+}
+
+// dialer dials with the transport that works.
+type dialer struct {
+	clock               clockwork.Clock
+	networks            map[transport.Name]transport.Network
+	preferred, fallback transport.Name
+
+	mu sync.Mutex
+	// fellBack says for each address when the preferred transport did not work, but the fallback did.
+	fellBack map[string]time.Time
+}
+
+func newDialer(asked transport.Name, node bool, overUDP, overTCP transport.Network) *dialer {
+	d := &dialer{
+		clock: clockwork.NewRealClock(), fellBack: map[string]time.Time{},
+		networks: map[transport.Name]transport.Network{transport.QUIC: overUDP, transport.TCP: overTCP},
+	}
+	d.preferred, d.fallback = choose(asked, node)
+	return d
+}
+
+// Dial implements transport.Network.
+func (d *dialer) Dial(ctx context.Context, address string) (transport.Conn, error) {
+	if d.fallback == "" {
+		return d.networks[d.preferred].Dial(ctx, address)
+	}
+	if d.remembers(address) {
+		won := d.race(ctx, address, d.fallback, d.preferred)
+		if won.err == nil && won.via == d.preferred {
+			d.remember(address, false)
+		}
+		return won.conn, won.err
+	}
+	won := d.race(ctx, address, d.preferred, d.fallback)
+	if won.err != nil || won.via == d.preferred {
+		return won.conn, won.err
+	}
+	// The node may have started between the two attempts. That must not decide the transport for the life of the connection.
+	again, cancel := context.WithTimeout(ctx, minRetryTimeout+min(2*won.took, headStart))
+	defer cancel()
+	if conn, err := d.networks[d.preferred].Dial(again, address); err == nil {
+		_ = won.conn.Close("the other transport works, too")
+		return conn, nil
+	}
+	probe.Reached(probe.ChoiceFellBack)
+	d.remember(address, ctx.Err() == nil)
+	return won.conn, nil
+}
+
+func (d *dialer) remembers(address string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	maps.DeleteFunc(d.fellBack, func(_ string, at time.Time) bool { return d.clock.Since(at) >= rememberFor })
+	_, known := d.fellBack[address]
+	return known
+}
+
+func (d *dialer) remember(address string, fellBack bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.fellBack, address)
+	if fellBack {
+		d.fellBack[address] = d.clock.Now()
+	}
+}
+
+// attempt is the result of dialing with one transport.
+type attempt struct {
+	via  transport.Name
+	conn transport.Conn
+	err  error
+	took time.Duration
+}
+
+// final reports whether the other transport could add nothing.
+func (a attempt) final() bool {
+	return a.err == nil || errors.Is(a.err, authn.ErrDeclined) || errors.Is(a.err, transport.ErrAddress) ||
+		errors.Is(a.err, transport.ErrClosed) || errors.Is(a.err, transport.ErrBusy)
+}
+
+// race dials with first, and with second if that fails or takes long. It closes a connection that comes too late.
+func (d *dialer) race(ctx context.Context, address string, first, second transport.Name) attempt {
+	var connected atomic.Bool
+	ctx, cancel := context.WithCancel(context.WithValue(ctx, connectedKey{}, &connected))
+	defer cancel()
+	results, over := make(chan attempt), make(chan struct{})
+	defer close(over)
+	try := func(via transport.Name) {
+		began := d.clock.Now()
+		conn, err := d.networks[via].Dial(ctx, address)
+		select {
+		case results <- attempt{via, conn, err, d.clock.Since(began)}:
+		case <-over:
+			if err == nil {
+				_ = conn.Close("the other transport was quicker")
+			}
+		}
+	}
+	go try(first)
+	one, ended := d.within(headStart, results)
+	if !ended && connected.Load() {
+		one, ended = d.within(connectedStart-headStart, results)
+	}
+	if ended && (one.final() || ctx.Err() != nil) {
+		return one
+	}
+	go try(second)
+	if !ended {
+		one = <-results
+		if one.final() {
+			return one
+		}
+	}
+	if !errors.Is(one.err, transport.ErrRefused) {
+		return decide(one, <-results)
+	}
+	if other, ended := d.within(refusalTimeout, results); ended && other.final() {
+		return other
+	}
+	return one
+}
+
+// within returns the next result, unless that takes too long.
+func (d *dialer) within(timeout time.Duration, results <-chan attempt) (attempt, bool) {
+	timer := d.clock.NewTimer(timeout)
+	defer timer.Stop()
+	select {
+	case a := <-results:
+		return a, true
+	case <-timer.Chan():
+		return attempt{}, false
+	}
+}
+
+// decide returns the later attempt. If neither has reached a node, the error also says why the earlier one has failed.
+func decide(earlier, later attempt) attempt {
+	if later.final() || errors.Is(later.err, transport.ErrRefused) || earlier.err.Error() == later.err.Error() {
+		return later
+	}
+	why := earlier.err
+	if failed, is := errors.AsType[*authn.DialError](why); is {
+		why = failed.Why
+	}
+	later.err = fmt.Errorf("%w (%s); %v (%s)", later.err, later.via, why, earlier.via) //nolint:errorlint // an error has one kind
+	return later
+}
+
+// connectedKey is the key of an *atomic.Bool in the context of a race. notifyingSockets sets it when a socket is connected.
+type connectedKey struct{}
+
+type notifyingSockets struct{ tcp.Sockets }
+
+func (t notifyingSockets) Dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := t.Sockets.Dial(ctx, address)
+	if connected, racing := ctx.Value(connectedKey{}).(*atomic.Bool); racing && err == nil {
+		connected.Store(true)
+	}
+	return conn, err
+}

@@ -1,0 +1,88 @@
+package quictcp
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/transport"
+	"lockstep/transport/authn"
+	"lockstep/transport/happyeyeballs"
+	"lockstep/transport/quic"
+	"lockstep/transport/tcp"
+)
+
+// Config configures a Network.
+type Config struct {
+	// Dial is the transport that the Network dials with. It always listens with both.
+	Dial transport.Name
+	QUIC quic.Config
+	TCP  tcp.Config
+}
+
+// DefaultConfig returns the defaults of both transports.
+func DefaultConfig(via transport.Name) Config {
+	return Config{Dial: via, QUIC: quic.DefaultConfig(), TCP: tcp.DefaultConfig()}
+}
+
+// Deps are the dependencies of a Network. It runs on the machine's clock, because quic-go can use no other.
+type Deps struct {
+	Auth *authn.Authenticator
+	// If UDP, TCP or Resolver is nil, the machine's own is used. TCP then dials from the host of Config.QUIC.DialFrom.
+	UDP      quic.Sockets
+	TCP      tcp.Sockets
+	Resolver happyeyeballs.Resolver
+	// Full is as in tcp.Deps.
+	Full func()
+}
+
+// Network implements transport.Network. The caller must close it.
+type Network struct {
+	*dialer
+	*authn.Authenticator
+	quic  *quic.Network
+	tcp   *tcp.Network
+	names *happyeyeballs.Cache
+}
+
+var (
+	_ transport.Network    = (*Network)(nil)
+	_ transport.Prefetcher = (*Network)(nil)
+)
+
+// New returns a Network. It opens no socket before it is used.
+func New(cfg Config, deps Deps) (*Network, error) {
+	if deps.UDP == nil {
+		deps.UDP = quic.UDP
+	}
+	if deps.TCP == nil {
+		from, _ := netip.ParseAddrPort(cfg.QUIC.DialFrom) // without a host, the kernel chooses
+		deps.TCP = tcp.System{From: from.Addr()}
+	}
+	if deps.Resolver == nil {
+		deps.Resolver = net.DefaultResolver
+	}
+	clock := clockwork.NewRealClock()
+	names := happyeyeballs.NewCache(deps.Resolver, clock)
+	overUDP, udpErr := quic.New(cfg.QUIC, quic.Deps{Sockets: deps.UDP, Auth: deps.Auth, Resolver: names})
+	overTCP, tcpErr := tcp.New(cfg.TCP, tcp.Deps{
+		Sockets: notifyingSockets{deps.TCP}, Security: tcp.TLS(deps.Auth), Clock: clock, Resolver: names, Full: deps.Full,
+		Refused: deps.Auth.Report,
+	})
+	if err := errors.Join(cfg.Dial.Validate(), udpErr, tcpErr); err != nil {
+		return nil, err
+	}
+	d := newDialer(cfg.Dial, deps.Auth.Credentials().Node != "", overUDP, overTCP)
+	return &Network{dialer: d, Authenticator: deps.Auth, quic: overUDP, tcp: overTCP, names: names}, nil
+}
+
+// Close closes every connection and every socket. It notifies the peers.
+func (n *Network) Close() error {
+	n.names.Close()
+	return errors.Join(n.tcp.Close(), n.quic.Close())
+}
+
+// Prefetch implements transport.Prefetcher.
+func (n *Network) Prefetch(addresses []string) { n.names.Keep(addresses) }

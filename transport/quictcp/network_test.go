@@ -1,0 +1,259 @@
+package quictcp_test
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/netip"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/transport"
+	"lockstep/transport/certs"
+	"lockstep/transport/certs/certstest"
+	"lockstep/transport/quic"
+	"lockstep/transport/quictcp"
+	"lockstep/transport/tcp"
+)
+
+// A server's clock may reject a certificate that the dialer considers valid. Dial must return that
+// rejection, although the dialer's handshake was complete.
+func TestDial_ServerRefusesCertificate(t *testing.T) {
+	eachTransport(t, func(t *testing.T, via transport.Name) {
+		home := certstest.New(t)
+		pair, err := home.IssueNode("n1", nil, certstest.For(time.Hour))
+		require.NoError(t, err)
+		later := func() time.Time { return clockwork.NewRealClock().Now().Add(30 * time.Minute) }
+		server, err := certs.Load(home.Bundle, pair, later)
+		require.NoError(t, err)
+		short, err := home.IssueClient("alice", certstest.For(time.Minute))
+		require.NoError(t, err)
+
+		n := newParty(t, via, server)
+		listener := listen(t, n, "127.0.0.1:0")
+
+		_, err = newParty(t, via, home.Load(t, short)).Dial(limited(t), listener.Addr())
+		require.ErrorIs(t, err, transport.ErrRefused)
+		require.ErrorIs(t, err, certs.ErrExpired)
+		require.ErrorContains(t, err, "the clock of node n1 says "+later().UTC().Format("2006-01-02T15:"))
+		require.ErrorContains(t, err, "the clock here says ")
+		require.Contains(t, n.log.String(), certs.ErrExpired.Error())
+		require.Contains(t, n.log.String(), "alice")
+		refused := <-n.refused
+		require.ErrorIs(t, refused, certs.ErrExpired)
+		require.ErrorContains(t, refused, "127.0.0.1:")
+		require.Empty(t, n.refused, "a refusal is final")
+	})
+}
+
+func TestDial_StrangerSaysWhy(t *testing.T) {
+	eachTransport(t, func(t *testing.T, via transport.Name) {
+		listener := listen(t, newParty(t, via, certstest.New(t).Node(t, "n1")), "127.0.0.1:0")
+		client := newParty(t, via, certstest.New(t).Client(t, "alice"))
+		_, err := client.Dial(limited(t), listener.Addr())
+		require.ErrorIs(t, err, transport.ErrRefused)
+		require.ErrorIs(t, err, certs.ErrUnknownAuthority)
+	})
+}
+
+func TestDial_Addresses(t *testing.T) {
+	eachTransport(t, func(t *testing.T, via transport.Name) {
+		home := certstest.New(t)
+		client := newParty(t, via, home.Client(t, "alice"))
+		for _, c := range []struct {
+			name, address string
+			want          error
+		}{
+			{"no port", "127.0.0.1", transport.ErrAddress},
+			{"no host", ":7000", transport.ErrAddress},
+			{"port 0", "127.0.0.1:0", transport.ErrAddress},
+			{"port too large", "127.0.0.1:70000", transport.ErrAddress},
+			{"named port", "127.0.0.1:lockstep", transport.ErrAddress},
+			{"a name that nobody has", "no-such-host.invalid:7000", transport.ErrUnreachable},
+		} {
+			t.Run(c.name, func(t *testing.T) {
+				_, err := client.Dial(limited(t), c.address)
+				require.ErrorIs(t, err, c.want)
+			})
+		}
+		listener := listen(t, newParty(t, via, home.Node(t, "n1")), "127.0.0.1:0")
+		_, port, err := net.SplitHostPort(listener.Addr())
+		require.NoError(t, err)
+		_, err = client.Dial(limited(t), net.JoinHostPort("localhost", port))
+		require.NoError(t, err)
+	})
+}
+
+func TestListen_AddressOfAnotherProcess(t *testing.T) {
+	eachTransport(t, func(t *testing.T, via transport.Name) {
+		home := certstest.New(t)
+		l := listen(t, newParty(t, via, home.Node(t, "n1")), "127.0.0.1:0")
+		_, err := newParty(t, via, home.Node(t, "n2")).Listen(l.Addr())
+		require.ErrorIs(t, err, transport.ErrAddressInUse)
+		require.ErrorContains(t, err, l.Addr())
+	})
+}
+
+func TestRotation(t *testing.T) {
+	eachTransport(t, func(t *testing.T, via transport.Name) {
+		home := certstest.New(t)
+		n := newParty(t, via, home.Node(t, "before"))
+		listener := listen(t, n, "127.0.0.1:0")
+		client := newParty(t, via, home.Client(t, "alice"))
+		for _, name := range []string{"before", "after"} {
+			n.now.Store(home.Node(t, name))
+			conn, err := client.Dial(limited(t), listener.Addr())
+			require.NoError(t, err)
+			require.Equal(t, name, conn.Peer().Node)
+		}
+	})
+}
+
+func TestBacklog(t *testing.T) {
+	eachTransport(t, func(t *testing.T, via transport.Name) {
+		home := certstest.New(t)
+		short := func(cfg *quictcp.Config, _ *quictcp.Deps) { cfg.QUIC.Backlog, cfg.TCP.Backlog = 1, 1 }
+		listener := listen(t, newParty(t, via, home.Node(t, "n1"), short), "127.0.0.1:0")
+		client := newParty(t, via, home.Client(t, "alice"))
+		first, err := client.Dial(limited(t), listener.Addr())
+		require.NoError(t, err)
+		for tries := 0; err == nil && tries < 2; tries++ { // one more waits in the joined listener
+			_, err = client.Dial(limited(t), listener.Addr())
+		}
+		require.ErrorIs(t, err, transport.ErrBusy)
+		require.NotErrorIs(t, err, transport.ErrRefused)
+		require.ErrorContains(t, err, "too many")
+		accepted, err := listener.Accept(limited(t))
+		require.NoError(t, err)
+		require.NoError(t, accepted.Context().Err())
+		require.NoError(t, first.Context().Err())
+	})
+}
+
+func TestNetwork_Close(t *testing.T) {
+	eachTransport(t, func(t *testing.T, via transport.Name) {
+		home := certstest.New(t)
+		server := newParty(t, via, home.Node(t, "n1"))
+		listener := listen(t, server, "127.0.0.1:0")
+		client := newParty(t, via, home.Client(t, "alice"))
+		conn, err := client.Dial(limited(t), listener.Addr())
+		require.NoError(t, err)
+		accepted, err := listener.Accept(limited(t))
+		require.NoError(t, err)
+
+		require.NoError(t, client.Close())
+		<-accepted.Context().Done()
+		require.ErrorContains(t, context.Cause(accepted.Context()), "by the peer: network closed")
+		require.ErrorIs(t, context.Cause(conn.Context()), transport.ErrClosed)
+		_, err = client.Dial(limited(t), listener.Addr())
+		require.ErrorIs(t, err, transport.ErrClosed)
+		_, err = client.Listen("127.0.0.1:0")
+		require.ErrorIs(t, err, transport.ErrClosed)
+
+		require.NoError(t, server.Close())
+		_, err = listener.Accept(limited(t))
+		require.ErrorIs(t, err, transport.ErrClosed)
+		listen(t, newParty(t, via, home.Node(t, "n1")), listener.Addr())
+	})
+}
+
+func TestClientIsToldThatThereAreTooManyHandshakes(t *testing.T) {
+	eachTransport(t, func(t *testing.T, via transport.Name) {
+		home := certstest.New(t)
+		server := newParty(t, via, home.Node(t, "n1"))
+		clock := server.fill(t)
+		listener := listen(t, server, "127.0.0.1:0")
+		dialed := make(chan error, 1)
+		go func() {
+			_, err := newParty(t, via, home.Client(t, "alice")).Dial(limited(t), listener.Addr())
+			dialed <- err
+		}()
+		require.NoError(t, clock.BlockUntilContext(limited(t), 1))
+		clock.Advance(time.Minute)
+		err := <-dialed
+		require.ErrorIs(t, err, transport.ErrBusy)
+		require.ErrorContains(t, err, "too many new connections")
+	})
+}
+
+func TestClosingAListenerEndsTheWaitOfHandshakes(t *testing.T) {
+	eachTransport(t, func(t *testing.T, via transport.Name) {
+		home := certstest.New(t)
+		server, alice := newParty(t, via, home.Node(t, "n1")),
+			newParty(t, via, home.Client(t, "alice"))
+		clock := server.fill(t) // it stands still, so the handshake would wait forever
+		defer clock.Advance(time.Minute)
+		listener := listen(t, server, "127.0.0.1:0")
+		go alice.Dial(limited(t), listener.Addr())
+		require.NoError(t, clock.BlockUntilContext(limited(t), 1))
+		closed := make(chan error, 1)
+		go func() { closed <- listener.Close() }()
+		select {
+		case err := <-closed:
+			require.NoError(t, err)
+		case <-limited(t).Done():
+			require.FailNow(t, "the listener waits for the handshake")
+		}
+	})
+}
+
+// A handshake counts unless its peer is connected.
+func TestHandshakesCount(t *testing.T) {
+	eachTransport(t, func(t *testing.T, via transport.Name) {
+		home := certstest.New(t)
+		roomAfter := func(dial func(address string)) int {
+			server := newParty(t, via, home.Node(t, "n1"))
+			dial(listen(t, server, "127.0.0.1:0").Addr())
+			return server.room(t)
+		}
+		all := roomAfter(func(string) {})
+		require.Equal(t, all, roomAfter(func(address string) {
+			_, err := newParty(t, via, home.Client(t, "alice")).Dial(limited(t), address)
+			require.NoError(t, err)
+		}))
+		require.Greater(t, all, roomAfter(func(address string) {
+			_, err := newParty(t, via, certstest.New(t).Client(t, "mallory")).Dial(limited(t), address)
+			require.ErrorIs(t, err, transport.ErrRefused)
+		}))
+	})
+}
+
+func TestAutoOverRealSockets(t *testing.T) {
+	home := certstest.New(t)
+	listener := listen(t, newParty(t, transport.Auto, home.Node(t, "n1")), "127.0.0.1:0")
+	for want, block := range map[transport.Name]func(*quictcp.Config, *quictcp.Deps){
+		transport.QUIC: func(_ *quictcp.Config, deps *quictcp.Deps) { deps.TCP = tcp.System{From: netip.MustParseAddr("::1")} },
+		transport.TCP: func(_ *quictcp.Config, deps *quictcp.Deps) {
+			deps.UDP = func(string) (net.PacketConn, error) { return nil, syscall.EPERM }
+		},
+	} {
+		for _, own := range []*certs.Credentials{home.Node(t, "n2"), home.Client(t, "alice")} {
+			_, err := newParty(t, transport.Auto, own, block).Dial(limited(t), listener.Addr())
+			require.NoError(t, err)
+			accepted, err := listener.Accept(limited(t))
+			require.NoError(t, err)
+			require.Equal(t, want, accepted.Peer().Transport)
+		}
+	}
+}
+
+// The port is shared by ALPN, so a valid certificate alone does not lead to Lockstep's frames.
+func TestOtherProtocolsAreRefused(t *testing.T) {
+	home := certstest.New(t)
+	listener := listen(t, newParty(t, transport.Auto, home.Node(t, "n1")), "127.0.0.1:0")
+	for _, protocols := range [][]string{nil, {"h2"}, {quic.Protocol}, {"h2", tcp.Protocol}} {
+		cfg := home.Client(t, "alice").ClientTLS("")
+		cfg.NextProtos = protocols
+		conn, err := tls.Dial("tcp", listener.Addr(), cfg)
+		if err == nil {
+			_, err = conn.Read(make([]byte, 1))
+			conn.Close()
+		}
+		require.Equal(t, slices.Contains(protocols, tcp.Protocol), err == nil, "%v: %v", protocols, err)
+	}
+}

@@ -1,0 +1,122 @@
+package quictcp_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/transport"
+	"lockstep/transport/authn"
+	"lockstep/transport/certs"
+	"lockstep/transport/quictcp"
+)
+
+const patience = 20 * time.Second
+
+func limited(t *testing.T) context.Context {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// eachTransport runs a test of what must be the same for both.
+func eachTransport(t *testing.T, test func(*testing.T, transport.Name)) {
+	for _, via := range []transport.Name{transport.QUIC, transport.TCP} {
+		t.Run(string(via), func(t *testing.T) {
+			t.Parallel()
+			test(t, via)
+		})
+	}
+}
+
+// party is a process whose certificates may change.
+type party struct {
+	*quictcp.Network
+	*authn.Authenticator
+	now     atomic.Pointer[certs.Credentials]
+	clock   *clockwork.FakeClock
+	log     lockedBuffer
+	refused chan error
+}
+
+func newParty(t *testing.T, via transport.Name, own *certs.Credentials, changes ...func(*quictcp.Config, *quictcp.Deps)) *party {
+	t.Helper()
+	p := &party{clock: clockwork.NewFakeClock(), refused: make(chan error, 16)}
+	p.now.Store(own)
+	p.Authenticator = authn.New(authn.Deps{
+		Credentials: p.now.Load, Logger: slog.New(slog.NewTextHandler(&p.log, nil)), Clock: stopped{p.clock, p.clock.Now()},
+		Refused: func(remote string, why error) { p.refused <- fmt.Errorf("%s: %w", remote, why) },
+	})
+	cfg, deps := quictcp.DefaultConfig(via), quictcp.Deps{Auth: p.Authenticator}
+	for _, change := range changes {
+		change(&cfg, &deps)
+	}
+	var err error
+	p.Network, err = quictcp.New(cfg, deps)
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, p.Close()) })
+	return p
+}
+
+// stopped is a clock on which no handshake gets old. Only its timers follow the test.
+type stopped struct {
+	clockwork.Clock
+	at time.Time
+}
+
+func (s stopped) Now() time.Time { return s.at }
+
+// room takes all room for handshakes from this machine, and returns how much that was.
+func (p *party) room(t *testing.T) (n int) {
+	t.Helper()
+	never := make(chan struct{})
+	close(never)
+	for ; ; n++ {
+		a, err := p.BeginHandshake(t.Context(), &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, false /* verified */, authn.WeightTCP)
+		require.NoError(t, err)
+		if a.Proceed(never) != nil {
+			return n
+		}
+	}
+}
+
+// fill lets further handshakes wait for the time of the clock.
+func (p *party) fill(t *testing.T) *clockwork.FakeClock {
+	p.room(t)
+	return p.clock
+}
+
+func listen(t *testing.T, n transport.Network, address string) transport.Listener {
+	t.Helper()
+	l, err := n.Listen(address)
+	require.NoError(t, err)
+	return l
+}
+
+type lockedBuffer struct {
+	mu  sync.Mutex
+	buf bytes.Buffer
+}
+
+func (b *lockedBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.Write(p)
+}
+
+func (b *lockedBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.String()
+}

@@ -1,0 +1,168 @@
+package quictcp_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/transport"
+	"lockstep/transport/certs"
+	"lockstep/transport/certs/certstest"
+	"lockstep/transport/happyeyeballs"
+	"lockstep/transport/quictcp"
+	"lockstep/transport/tcp"
+)
+
+// names is a resolver that knows one host.
+type names struct {
+	ip4, ip6 atomic.Pointer[[]string]
+	// silent is the family that the DNS server does not answer for.
+	silent string
+	// asked, if set, receives a value for each request without an answer.
+	asked chan struct{}
+}
+
+func named(ips ...string) *names {
+	n := new(names)
+	n.set(ips...)
+	return n
+}
+
+func (n *names) set(ips ...string) {
+	var families [2][]string
+	for _, ip := range ips {
+		i := 0
+		if netip.MustParseAddr(ip).Is6() {
+			i = 1
+		}
+		families[i] = append(families[i], ip)
+	}
+	n.ip4.Store(&families[0])
+	n.ip6.Store(&families[1])
+}
+
+func (n *names) LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error) {
+	if n.silent == network || n.silent == "all" {
+		if n.asked != nil {
+			n.asked <- struct{}{}
+		}
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	found := *map[string]*atomic.Pointer[[]string]{"ip4": &n.ip4, "ip6": &n.ip6}[network].Load()
+	if len(found) == 0 {
+		return nil, &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
+	}
+	var ips []netip.Addr
+	for _, ip := range found {
+		ips = append(ips, netip.MustParseAddr(ip))
+	}
+	return ips, nil
+}
+
+// dialing returns a network that resolves names with r and waits very long for each address.
+func dialing(t *testing.T, via transport.Name, own *certs.Credentials, r happyeyeballs.Resolver) *party {
+	t.Helper()
+	return newParty(t, via, own, resolving(r, time.Hour))
+}
+
+func resolving(r happyeyeballs.Resolver, timeout time.Duration) func(*quictcp.Config, *quictcp.Deps) {
+	return func(cfg *quictcp.Config, deps *quictcp.Deps) {
+		cfg.QUIC.HandshakeTimeout, cfg.TCP.HandshakeTimeout, deps.Resolver, deps.TCP = timeout, timeout, r, mute{}
+	}
+}
+
+// mute lets a port without a listener say nothing, as a machine does that is switched off.
+type mute struct{ tcp.System }
+
+func (m mute) Dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := m.System.Dial(ctx, address)
+	if err != nil {
+		<-ctx.Done()
+	}
+	return conn, err
+}
+
+func TestDial_Names(t *testing.T) {
+	eachTransport(t, func(t *testing.T, via transport.Name) {
+		home := certstest.New(t)
+		listener := listen(t, newParty(t, via, home.Node(t, "n1")), "127.0.0.1:0")
+		_, port, err := net.SplitHostPort(listener.Addr())
+		require.NoError(t, err)
+		address := net.JoinHostPort("locks.example.org", port)
+		client, stranger := home.Client(t, "alice"), certstest.New(t).Client(t, "mallory")
+
+		// Nothing listens at these addresses, so packets to them get no answer.
+		dead := []string{"127.0.0.2", "127.0.0.3", "127.0.0.4", "::1"}
+		alive := named(append(slices.Clone(dead), "127.0.0.1")...)
+		t.Run("most addresses are dead", func(t *testing.T) {
+			_, err := dialing(t, via, client, alive).Dial(limited(t), address)
+			require.NoError(t, err)
+		})
+		t.Run("the DNS server does not answer for IPv6", func(t *testing.T) {
+			r := named("127.0.0.1")
+			r.silent = "ip6"
+			_, err := dialing(t, via, client, r).Dial(limited(t), address)
+			require.NoError(t, err)
+		})
+		t.Run("the address changes", func(t *testing.T) {
+			r := named(dead...)
+			n := dialing(t, via, client, r)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err := n.Dial(ctx, address)
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			for _, ip := range dead {
+				require.ErrorContains(t, err, ip)
+			}
+			r.set("127.0.0.1")
+			_, err = n.Dial(limited(t), address)
+			require.NoError(t, err)
+		})
+		t.Run("unknown", func(t *testing.T) {
+			_, err := dialing(t, via, client, named()).Dial(limited(t), address)
+			require.ErrorIs(t, err, transport.ErrUnreachable)
+			require.ErrorContains(t, err, "locks.example.org: no such host")
+		})
+		t.Run("no DNS server answers", func(t *testing.T) {
+			r := named()
+			r.silent = "all"
+			r.asked = make(chan struct{}, 2)
+			ctx, cancel := context.WithCancelCause(t.Context())
+			go func() {
+				<-r.asked
+				cancel(errors.New("enough"))
+			}()
+			_, err := dialing(t, via, client, r).Dial(ctx, address)
+			require.ErrorContains(t, err, "check the DNS server: enough")
+		})
+		t.Run("refused by the only one", func(t *testing.T) {
+			_, err := dialing(t, via, stranger, named("127.0.0.1")).Dial(limited(t), address)
+			require.ErrorIs(t, err, transport.ErrRefused)
+			require.ErrorContains(t, err, "127.0.0.1")
+		})
+		t.Run("refused by one, and the others are dead", func(t *testing.T) {
+			n := newParty(t, via, stranger, resolving(named("127.0.0.1", "127.0.0.2", "127.0.0.3"), time.Second))
+			_, err = n.Dial(limited(t), address)
+			require.NotErrorIs(t, err, transport.ErrRefused, "the dead one may come back, and accept this client")
+			require.ErrorIs(t, err, transport.ErrUnreachable)
+			require.ErrorContains(t, err, "unknown certificate authority")
+			require.NotContains(t, err.Error(), "\n")
+		})
+		t.Run("refused by one, and the caller does not wait for the other one", func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err := dialing(t, via, stranger, named("127.0.0.1", "127.0.0.2")).Dial(ctx, address)
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			require.NotErrorIs(t, err, transport.ErrRefused)
+			require.ErrorContains(t, err, "unknown certificate authority")
+		})
+	})
+}

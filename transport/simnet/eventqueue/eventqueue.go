@@ -1,0 +1,129 @@
+package eventqueue
+
+import (
+	"sync"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+)
+
+// Agenda holds scheduled events. Callers of its methods must hold the lock that was passed to New.
+type Agenda[T any] struct {
+	mono   clockwork.Clock
+	began  time.Time
+	lock   sync.Locker
+	happen func(T)
+
+	heap     []entry[T]
+	sequence uint64
+	// armed is when the timer fires, or negative if the timer is not running.
+	armed time.Duration
+	timer clockwork.Timer
+}
+
+// entry is one scheduled event. sequence orders events that are due at the same time.
+type entry[T any] struct {
+	due      time.Duration
+	sequence uint64
+	what     T
+}
+
+// New returns an empty agenda. It calls happen for each event that is due, with lock held. happen
+// may add more events.
+func New[T any](mono clockwork.Clock, lock sync.Locker, happen func(T)) *Agenda[T] {
+	return &Agenda[T]{mono: mono, began: mono.Now(), lock: lock, happen: happen, armed: -1}
+}
+
+// Now returns the time since the agenda was created.
+func (a *Agenda[T]) Now() time.Duration { return a.mono.Now().Sub(a.began) }
+
+// Add schedules an event at due, on the time scale of Now. If due has already passed, the event
+// happens soon after the lock is released, or at the next Settle.
+func (a *Agenda[T]) Add(due time.Duration, what T) {
+	a.sequence++
+	a.push(entry[T]{due, a.sequence, what})
+	a.arm()
+}
+
+// Settle runs all events that are due.
+func (a *Agenda[T]) Settle() {
+	for now := a.Now(); len(a.heap) > 0; {
+		if a.heap[0].due > now {
+			now = a.Now()
+			if a.heap[0].due > now {
+				break
+			}
+		}
+		a.happen(a.pop())
+	}
+	a.arm()
+}
+
+// arm sets the timer for the earliest event.
+func (a *Agenda[T]) arm() {
+	if len(a.heap) == 0 {
+		return
+	}
+	due := max(a.heap[0].due, 0)
+	if a.armed >= 0 && a.armed <= due {
+		return // the timer fires early enough, and is set again then
+	}
+	a.armed = due
+	left := due - a.Now()
+	switch {
+	case left <= 0:
+		// This does the same as a timer of duration 0. Two such timers at once crash the race
+		// detector in a testing/synctest bubble (Go 1.26), because both use the bubble's only race
+		// context.
+		if a.timer != nil {
+			a.timer.Stop()
+		}
+		go a.fire()
+	case a.timer == nil:
+		a.timer = a.mono.AfterFunc(left, a.fire)
+	default:
+		a.timer.Reset(left)
+	}
+}
+
+func (a *Agenda[T]) fire() {
+	a.lock.Lock()
+	defer a.lock.Unlock()
+	a.armed = -1
+	a.Settle()
+}
+
+func (e *entry[T]) before(f *entry[T]) bool {
+	return e.due < f.due || e.due == f.due && e.sequence < f.sequence
+}
+
+func (a *Agenda[T]) push(e entry[T]) {
+	a.heap = append(a.heap, e)
+	for i := len(a.heap) - 1; i > 0; {
+		above := (i - 1) / 2
+		if !a.heap[i].before(&a.heap[above]) {
+			return
+		}
+		a.heap[i], a.heap[above] = a.heap[above], a.heap[i]
+		i = above
+	}
+}
+
+func (a *Agenda[T]) pop() T {
+	top, last := a.heap[0].what, len(a.heap)-1
+	a.heap[0], a.heap[last] = a.heap[last], entry[T]{}
+	a.heap = a.heap[:last]
+	for i := 0; ; {
+		first := i
+		for _, below := range [2]int{2*i + 1, 2*i + 2} {
+			if below < last && a.heap[below].before(&a.heap[first]) {
+				first = below
+			}
+		}
+		if first == i {
+			return top
+		}
+		a.heap[i], a.heap[first] = a.heap[first], a.heap[i]
+		i = first
+	}
+}
